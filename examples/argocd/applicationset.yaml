@@ -30,7 +30,7 @@ spec:
       sources:
         - repoURL: https://git.example.com/mirrors/tiphys.git
           # The tag or commit from which you built the step image.
-          targetRevision: v0.10.0
+          targetRevision: v0.11.0
           path: charts/tiphys
           helm:
             releaseName: tiphys

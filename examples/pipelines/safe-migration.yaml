@@ -56,7 +56,7 @@ spec:
           }]
         }
       container:
-        image: registry.invalid/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.11.0
         securityContext:
           allowPrivilegeEscalation: false
           capabilities: {drop: [ALL]}

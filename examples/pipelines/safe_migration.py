@@ -6,7 +6,7 @@
 from hera.workflows import Container, Env, Parameter, Resources, SecretEnv, Step, Steps, WorkflowTemplate
 from hera.workflows.models import Capabilities, PodSecurityContext, SeccompProfile, SecurityContext, TemplateRef
 
-IMAGE = "registry.invalid/tiphys/step:0.10.0"
+IMAGE = "registry.invalid/tiphys/step:0.11.0"
 CLUSTER = "{{workflow.parameters.cluster}}"
 REHEARSED = ("cluster", "sql", "database", "max-write-downtime-seconds")
 ROUTER = "$({{=upper(replace(workflow.parameters.cluster, '-', '_'))}}_SERVICE_HOST)"

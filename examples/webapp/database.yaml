@@ -16,7 +16,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: database
-      image: registry.invalid/tiphys/webapp:0.10.0
+      image: registry.invalid/tiphys/webapp:0.11.0
       args: [database]
       env:
         - name: DB_HOST

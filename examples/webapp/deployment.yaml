@@ -22,7 +22,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: webapp
-          image: registry.invalid/tiphys/webapp:0.10.0
+          image: registry.invalid/tiphys/webapp:0.11.0
           args: [serve]
           env:
             # Listen only on the pod's own address, because pods on the local platform share one machine.

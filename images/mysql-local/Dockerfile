@@ -1,7 +1,7 @@
 # MySQL, Router and the stand-in for Oracle's operator in one image, for tests and trials (see README.md).
 # It is based on the step image. Build it from the repository root, with the MySQL version as its tag:
 #   docker build -f images/mysql-local/Dockerfile -t registry.invalid/tiphys/mysql-local:9.7.4 .
-ARG STEP=registry.invalid/tiphys/step:0.10.0
+ARG STEP=registry.invalid/tiphys/step:0.11.0
 
 FROM ${STEP} AS mysql
 USER 0:0

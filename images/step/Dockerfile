@@ -1,6 +1,6 @@
 # The image of every step: Python, the client libraries and the step program. Steps need no shell, run as a non-root
 # user, and write only to /tmp.
-# Build from the repository root:  docker build --platform linux/amd64 -f images/step/Dockerfile -t registry.invalid/tiphys/step:0.10.0 .
+# Build from the repository root:  docker build --platform linux/amd64 -f images/step/Dockerfile -t registry.invalid/tiphys/step:0.11.0 .
 # Export a CycloneDX SBOM:         docker build -f images/step/Dockerfile --target sbom -o . .
 ARG BASE=docker.io/library/python:3.15-slim
 
@@ -40,7 +40,7 @@ LABEL org.opencontainers.image.title="Tiphys step" \
       org.opencontainers.image.description="Steps of the Tiphys MySQL runbooks for Argo" \
       org.opencontainers.image.source="https://github.com/tiphys/tiphys" \
       org.opencontainers.image.licenses="Apache-2.0" \
-      org.opencontainers.image.version="0.10.0"
+      org.opencontainers.image.version="0.11.0"
 COPY --from=build /opt/step /opt/step
 COPY --from=inventory /sbom.json /opt/step/sbom.json
 ENV PATH=/opt/step/bin:$PATH HOME=/tmp PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1

@@ -93,7 +93,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -108,7 +108,7 @@ spec:
                 fieldPath: metadata.uid
           - name: TIPHYS_RUNBOOK
             value: guard-joins
-        image: registry.invalid/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.11.0
         resources:
           limits:
             cpu: "1"
@@ -187,7 +187,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -204,7 +204,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: guard-joins
-        image: registry.invalid/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.11.0
         resources:
           limits:
             cpu: "1"

@@ -158,7 +158,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -292,7 +292,7 @@ spec:
                 optional: true
           - name: TIPHYS_RUNBOOK
             value: mirror-backups
-        image: registry.invalid/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.11.0
         resources:
           limits:
             cpu: "4"
@@ -414,7 +414,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -431,7 +431,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: mirror-backups
-        image: registry.invalid/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.11.0
         resources:
           limits:
             cpu: "1"
@@ -505,7 +505,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -518,7 +518,7 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
-        image: registry.invalid/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.11.0
         resources:
           limits:
             cpu: "1"

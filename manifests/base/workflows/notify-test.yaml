@@ -48,7 +48,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -63,7 +63,7 @@ spec:
                 fieldPath: metadata.uid
           - name: TIPHYS_RUNBOOK
             value: notify-test
-        image: registry.invalid/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.11.0
         resources:
           limits:
             cpu: "1"

@@ -129,7 +129,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -156,7 +156,7 @@ spec:
             value: change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: set-topology
-        image: registry.invalid/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.11.0
         resources:
           limits:
             cpu: "2"
@@ -281,7 +281,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -294,7 +294,7 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
-        image: registry.invalid/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.11.0
         resources:
           limits:
             cpu: "1"
@@ -381,7 +381,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -398,7 +398,7 @@ spec:
             value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: set-topology
-        image: registry.invalid/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.11.0
         resources:
           limits:
             cpu: "1"
@@ -584,7 +584,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -601,7 +601,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: set-topology
-        image: registry.invalid/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.11.0
         resources:
           limits:
             cpu: "1"
@@ -669,7 +669,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -682,7 +682,7 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
-        image: registry.invalid/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.11.0
         resources:
           limits:
             cpu: "1"

@@ -2,4 +2,4 @@
 apiVersion: v2
 name: objects
 type: library
-version: "0.10.0"
+version: "0.11.0"

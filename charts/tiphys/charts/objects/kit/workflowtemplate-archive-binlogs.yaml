@@ -97,7 +97,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -336,7 +336,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:

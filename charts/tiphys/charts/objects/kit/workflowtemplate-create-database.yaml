@@ -127,7 +127,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -257,7 +257,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -341,7 +341,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -767,7 +767,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -851,7 +851,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:

@@ -118,7 +118,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -235,7 +235,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -350,7 +350,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -553,7 +553,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -636,7 +636,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:

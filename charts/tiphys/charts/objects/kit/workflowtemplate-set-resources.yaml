@@ -154,7 +154,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -313,7 +313,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -397,7 +397,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -629,7 +629,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -718,7 +718,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
+            value: "0.11.0"
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
