@@ -133,8 +133,9 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
             self.handle.read()
         except BadParameters as error:
             # The role is decided anew, because only a new cluster can be a successor.
-            values = {**self.new_cluster_arguments(), **self.parameters, "role": None, "create": True}
-            create = submit("restore", f"This creates {self.cluster} first.", cluster=self.cluster, **values)
+            decided = {"cluster": self.cluster, "role": None, "create": True}
+            values = {**self.new_cluster_arguments(), **self.parameters, **decided}
+            create = submit("restore", f"This creates {self.cluster} first.", **values)
             raise BadParameters(f"To restore into a new cluster, set create=true. {error}", advice=[create]) from error
 
     def primary(self) -> Target:

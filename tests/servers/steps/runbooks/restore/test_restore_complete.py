@@ -7,6 +7,7 @@ from steps.backups.loading.rows import Target
 from steps.core.errors import BadParameters, Incomplete
 from steps.runbooks.restore.step import restore
 from tests.help.backups.binlogs import sql
+from tests.help.local.apiserver import object_of
 from tests.help.mysql.group import ROOT
 from tests.help.runbooks.restore_shop import rows, shop, step
 
@@ -73,10 +74,13 @@ def test_settings_are_read_back_and_those_that_cannot_be_applied_are_named(shop)
         sql(shop.primary, "SET GLOBAL long_query_time = DEFAULT", "RESET PERSIST IF EXISTS long_query_time")
 
 
-def test_new_name_without_create_is_advised_to_set_it(shop):
+def test_new_name_without_create_is_advised_to_set_it(shop, kube):
+    given = {"cluster": "new", "backup": shop.first, "routers": "0"}
+    spec = {"arguments": {"parameters": [{"name": name, "value": value} for name, value in given.items()]}}
+    kube.create("workflows", object_of("Workflow", "restore-1", "argoproj.io/v1alpha1", spec=spec))
     with pytest.raises(BadParameters, match="set create=true") as error:
         step(restore, shop, "cluster=new", f"backup={shop.first}")
-    assert error.value.advice[0].parameters == {"cluster": "new", "backup": shop.first, "create": "true"}
+    assert error.value.advice[0].parameters == {**given, "create": "true"}
 
 
 def test_mistyped_backup_lists_the_backups_of_its_cluster(shop):
