@@ -15,6 +15,7 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.data_volumes import is_claim_of
 from steps.cluster.model.resource import Cluster
+from steps.cluster.operations.creation.initial_data import removal_advice, will_load_initial_data
 from steps.cluster.operations.creation.old_volumes import earlier_claims
 from steps.core.advice import Advice, Risk, manual
 from steps.core.submission import submit
@@ -100,4 +101,6 @@ def recreated_cluster(kube: Kube, cluster: Cluster) -> list[Finding]:
     reason = f"{sentence(seen)} This gives the operator access to them, and keeps their data."
     routers = min(cluster.router_count, 9)
     cure = submit("deploy-cluster", reason, cluster=cluster.name, servers=cluster.server_count, routers=routers)
+    if will_load_initial_data(cluster):
+        cure = removal_advice(cluster)
     return [Finding(CHECK, CRITICAL, seen, "the operator cannot log in, so no Router starts", advice=[cure])]

@@ -24,6 +24,7 @@ from steps.cluster.model.spec.creation import is_created_by_this_run
 from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST, ClusterRequest
 from steps.cluster.model.spec.references import excessive_access, exists, missing_objects
 from steps.cluster.model.spec.source import SourceSpec
+from steps.cluster.operations.creation.initial_data import refuse_initial_data
 from steps.cluster.operations.creation.old_volumes import earlier_claims, servers_for
 from steps.core.advice import manual
 from steps.core.errors import Refused, StepError
@@ -85,13 +86,15 @@ def find_earlier(cluster: ClusterHandle, existing: Cluster | None, request: Clus
     """Return what the deployment takes over, or None if it does not bring back a deleted cluster.
 
     Raises:
-        Refused: The version of the volumes is unknown, or the recorded spec cannot be used.
+        Refused: The version of the volumes is unknown, the recorded spec cannot be used, or `spec.initDB` is set.
     """
     if existing and existing.is_initialized and not is_created_by_this_run(existing):
         return None
     claims = earlier_claims(cluster, existing)
     if not claims:
         return None
+    if existing:
+        refuse_initial_data(existing)
     try:
         record = _read_record(cluster.namespace, cluster.name, claims)
     except StepError as error:  # The volumes have the data, so the cluster must be able to start without its bucket.

@@ -78,6 +78,14 @@ def test_cluster_that_a_sync_has_created_again(runs):
     subject.kube.create("innodbclusters", {**manifest, "metadata": {"name": subject.name}})
     wait_for(lambda: len(subject.everywhere("SELECT 1")) == 3, "the servers to start", RUN_SECONDS)
 
+    donor = {"donorUrl": "root@donor.invalid:3306", "secretKeyRef": {"name": before.root_secret}}
+    subject.kube.patch_cluster(subject.name, {"spec": {"initDB": {"clone": donor}}})
+    refused = platform.run("deploy-cluster", cluster=subject.name)
+    assert refused.phase == "Failed", platform.logs(refused)
+    assert refused.next[0] == platform.run("check-cluster", cluster=subject.name).next[0]
+    platform.follow_by_hand(refused.next[0])
+    assert "initDB" not in subject.kube.cluster(subject.name).spec
+
     repair = platform.run("repair-cluster", cluster=subject.name, dry_run="false")
     codes = {node.get("outputs", {}).get("exitCode") for node in repair.workflow["status"]["nodes"].values()}
     assert str(Refused.exit_code) in codes, platform.logs(repair)

@@ -20,6 +20,7 @@ from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.data_volumes import is_claim_of
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import claim_name, pod_name
+from steps.cluster.operations.creation.initial_data import refuse_initial_data
 from steps.cluster.operations.creation.old_server import USER, OldServer
 from steps.cluster.state.operator.accounts import operator_login
 from steps.cluster.state.topology import server_addresses
@@ -214,7 +215,7 @@ class OldVolumes:
         prepared, and pod 0, on which the operator bootstraps the group, is prepared last.
 
         Raises:
-            Refused: Transactions would be lost.
+            Refused: Transactions would be lost, or the operator would replace the data.
         """
         members = {member.pod for member in snapshot.topology.members}
         if members and not snapshot.cluster.is_initialized:
@@ -245,6 +246,7 @@ class OldVolumes:
             return _stop_group([servers[pod] for pod in survey.group], snapshot)
         if pending := self._preserve_transactions(survey, first):
             return pending
+        refuse_initial_data(self.cluster.read())  # A sync may have added the field since the plan.
         self._admit_operator(survey, first, operator)
         return "waiting for the operator's next attempt, due within 30 s"
 

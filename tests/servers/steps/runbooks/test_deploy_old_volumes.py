@@ -40,6 +40,10 @@ class FakeKube:
     def __init__(self, servers: list[Server]) -> None:
         self.servers = dict(zip(PODS, servers, strict=True))
         self.arguments: list[str] = []
+        self.spec: dict[str, Any] = {}
+
+    def cluster(self, name: str) -> Cluster:
+        return Cluster(metadata={"name": name}, spec=self.spec)
 
     def execute(self, pod: str, container: str, command: Sequence[str], *, timeout: float, stdin: str) -> ExecResult:
         assert container == "mysql"
@@ -133,6 +137,11 @@ def test_operator_gets_access_after_all_servers_have_caught_up(servers: list[Ser
     old = OldVolumes(ClusterHandle(cast(Kube, kube), "demo"), ROOT, PODS)
     assert old.adopt(snapshot()) == "copying transactions from demo-1 to demo-0"
     assert old.adopted == [] and run_sql(servers[0], "SELECT id FROM kept.t") == [(1,), (2,)]
+    kube.spec["initDB"] = {"clone": {"donorUrl": "root@elsewhere"}}
+    with pytest.raises(Refused, match="spec.initDB"):
+        old.adopt(snapshot())
+    assert old.adopted == []
+    del kube.spec["initDB"]
     assert old.adopt(snapshot()).startswith("waiting for the operator's next attempt")
     assert old.adopted == ["demo-1", "demo-0"], (
         "pod 0 must be last, because the operator bootstraps the group there at once"
