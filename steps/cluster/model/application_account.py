@@ -63,6 +63,10 @@ def grant_patterns(connection: Connection, schemas: Iterable[str]) -> list[str]:
     return [name if is_literal else re.sub(r"([_%\\])", r"\\\1", name) for name in schemas]
 
 
+def service_host(cluster: str, namespace: str) -> str:
+    return f"{cluster}.{namespace}.svc"
+
+
 def secret_values(*, host: str, port: str, database: str, user: str, password: str) -> dict[str, str]:
     """Return the content of a Secret with connection details."""
     values = {"host": host, "port": port, "database": database, "user": user, "password": password}

@@ -26,6 +26,7 @@ from steps.cluster.model.application_account import (
     is_secret_of,
     read_accounts,
     secret_values,
+    service_host,
 )
 from steps.cluster.model.policy.expiry import end_of
 from steps.cluster.model.spec.innodbcluster import new_password
@@ -275,7 +276,7 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
                     query(connection, f"GRANT {granted} ON {quoted(pattern)}.* TO {quoted(found.user)}@'%'")
 
     def _create_secret(self, found: _Found) -> None:
-        host = f"{self.cluster}.{self.kube.namespace}.svc"
+        host = service_host(self.cluster, self.kube.namespace)
         values = secret_values(
             host=host, port=found.port, database=found.database, user=found.user, password=found.password
         )
