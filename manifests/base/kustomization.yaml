@@ -67,6 +67,7 @@ resources:
   - workflows/nightly-backup.yaml
   - workflows/node-drain-drill.yaml
   - workflows/notify-test.yaml
+  - workflows/postpone-expiry.yaml
   - workflows/promote-standby.yaml
   - workflows/prune-backups.yaml
   - workflows/purge-binlogs.yaml

@@ -82,10 +82,11 @@ rules:
   - apiGroups: [""]
     resources: ["events"]
     verbs: ["list"]
-  # scale-cluster can delete the volumes of removed servers on request.
+  # scale-cluster can delete the volumes of removed servers on request. deploy-cluster and reap remove the record of a
+  # stopped deletion from a claim that is used again.
   - apiGroups: [""]
     resources: ["persistentvolumeclaims"]
-    verbs: ["list", "delete"]
+    verbs: ["list", "patch", "delete"]
   # check-cluster compares the cluster's ConfigMap, whose name varies, with spec.mycnf, and checks for a disruption
   # budget.
   - apiGroups: [""]

@@ -17,12 +17,12 @@ from steps.backups.loading.missing import read_missing
 from steps.backups.loading.rows import Target
 from steps.backups.restoring.load import LOCK_SECONDS
 from steps.backups.restoring.stored_request import parameters_of, save_parameters
-from steps.backups.swap.catalog import read_catalog
 from steps.backups.swap.displaced_tables import plan_moves, read_displaced, save_moves
 from steps.backups.swap.old_rows import describe_old_rows
 from steps.backups.swap.rename import Guard
 from steps.backups.swap.replace import discard, replace_tables
-from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, unquoted
+from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, unquoted
+from steps.cluster.destruction.gate import drop_if_empty
 from steps.cluster.state.function_calls import missing_call_warnings
 from steps.cluster.state.restores.scope import Scope, read_existing_objects
 from steps.cluster.state.restores.state import ENDED_PHASES, LOCK, ROLLED_BACK, STAGING_PHASES, Restore, read_restores
@@ -303,8 +303,7 @@ def _swap(connection: Connection, target: Target, state: Restore, guard: Guard |
     plan = read_plan(connection, state)
     replace_tables(connection, FolderSource(Path()), target, plan, state, 1, accept=True, guard=guard)
     for schema in read_displaced(connection, state).schemas.values():
-        if not read_catalog(connection, [schema]).tables:
-            query(connection, f"DROP DATABASE IF EXISTS {quoted(schema)}")
+        drop_if_empty(connection, schema)
     restore_state.enter_phase(connection, state, "done")
     delete_definitions(connection)
 

@@ -30,7 +30,7 @@ from steps.backups.scratch.cluster import stop_events
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
-from steps.cluster.state.work_tables import SCHEMA
+from steps.cluster.destruction.work_tables import SCHEMA
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log, progress
 from steps.core.text import join_names

@@ -35,7 +35,8 @@ from steps.clients.mysql.binlog.rows import (
 from steps.clients.mysql.binlog.scanner import Handling, Screen
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
-from steps.cluster.state.work_tables import SCHEMA, WORK_TABLE
+from steps.cluster.destruction.work_tables import SCHEMA
+from steps.cluster.state.work_tables import WORK_TABLE
 from steps.core.errors import Refused
 from steps.undo.alterations import (
     AddedColumns,

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 from steps.clients.mysql.name_pattern import NamePattern, suggestion
 from steps.clients.mysql.tokens import Name
+from steps.cluster.destruction.work_tables import SCHEMA
 from steps.cluster.model.operator.names import METADATA
-from steps.cluster.state.work_tables import SCHEMA
 from steps.core.errors import Refused
 from steps.undo.definitions import read_definition
 from steps.undo.server import Server

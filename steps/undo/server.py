@@ -12,8 +12,9 @@ from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Connection, query, 
 from steps.clients.mysql.error_numbers import UNKNOWN_SESSION, suppress_mysql
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
+from steps.cluster.destruction.work_tables import SCHEMA
 from steps.cluster.health.named_locks import take_named_lock
-from steps.cluster.state.work_tables import SCHEMA, drop_tables, read_work_tables
+from steps.cluster.state.work_tables import drop_tables, read_work_tables
 
 WRITER_LOCK = "tiphys.undo"
 STATEMENT_BYTES = 1 << 20

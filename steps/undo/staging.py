@@ -11,7 +11,7 @@ from steps.clients.mysql.binlog.row_images import packed
 from steps.clients.mysql.binlog.rows import PARTIAL_UPDATE
 from steps.clients.mysql.connection import quoted
 from steps.clients.mysql.tokens import Name
-from steps.cluster.state.work_tables import SCHEMA
+from steps.cluster.destruction.work_tables import SCHEMA
 from steps.undo.definitions import Column
 from steps.undo.images import INSERT, EventWriter, Projection, bitmap
 from steps.undo.server import Server

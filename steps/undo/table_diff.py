@@ -12,7 +12,7 @@ from steps.clients.mysql.binlog.row_images import packed
 from steps.clients.mysql.binlog.rows import ROW_EVENTS, TABLE_MAP, read_table_map
 from steps.clients.mysql.connection import quoted
 from steps.clients.mysql.tokens import Name
-from steps.cluster.state.work_tables import SCHEMA
+from steps.cluster.destruction.work_tables import SCHEMA, drop_work_tables
 from steps.undo.definitions import Definition, identical
 from steps.undo.images import DELETE, INSERT, whole_event
 from steps.undo.server import Server
@@ -43,7 +43,7 @@ class TableCopy:
             for part, column in zip(table.key.parts, table.key.columns, strict=True)
         )
         columns = ", ".join(column.of("") for column in self._stored)
-        server.run(f"DROP TABLE IF EXISTS {self._copy.sql}")
+        drop_work_tables(server.connection, self._copy.table)
         server.run_private(
             f"CREATE TABLE {self._copy.sql} (PRIMARY KEY ({key})) ENGINE=InnoDB SELECT {columns} FROM {table.name.sql}"
         )
@@ -81,7 +81,7 @@ class TableCopy:
         same = " AND ".join([*(part.matches("o", part.of("s")) for part in parts), identical(self._stored, "s", "o")])
         # The statistics of a new table may say that it is empty. MySQL would then build a hash table of all its rows.
         server.run(f"ANALYZE LOCAL TABLE {other.sql}")
-        server.run(f"DROP TABLE IF EXISTS {_DIFFERING.sql}")
+        drop_work_tables(server.connection, _DIFFERING.table)
         server.run(f"CREATE TABLE {_DIFFERING.sql} LIKE {self._table.name.sql}")
         server.run_private(
             f"INSERT INTO {_DIFFERING.sql} ({written}) SELECT {written} FROM {source.sql} s"

@@ -285,14 +285,15 @@
     tiphys.dev/account: An annotation on a Secret of `create-database`, with its cluster and user.
     tiphys.dev/unfinished: An annotation on a Secret of `create-database` until MySQL has its password.
     tiphys.dev/rotated-by: An annotation on a Secret with the run of `rotate-credentials` that last changed its password.
-    tiphys.dev/removed-ORDINAL: An annotation for a server that `scale-cluster` has checked and removed.
+    tiphys.dev/removed-ORDINAL: An annotation with the transactions of a server that `scale-cluster` has removed.
     tiphys.dev/unconfigured-ORDINAL: An annotation for an added or rebuilt server, until it has the members' settings.
     tiphys.dev/update-strategy: An annotation with the StatefulSet's original update strategy, during an upgrade.
     tiphys.dev/created-by: An annotation with the run whose restore created the cluster.
     tiphys.dev/masked: An annotation with the ConfigMap whose rules have [masked](copies.md) the cluster's data.
     tiphys.dev/temporary: An annotation with the UID of a cluster that was created with `ttl`.
     tiphys.dev/expires: An annotation with the time after which `reap` deletes such a cluster.
-    tiphys.dev/deleting: A label on the volume claims of a cluster that `delete-cluster` has begun to delete.
+    tiphys.dev/deleting: A label on volume claims, with the UID of the cluster that `delete-cluster` has deleted.
+    tiphys.dev/deletion: An annotation on those claims, with the last backup and the transactions of that cluster.
     tiphys.dev/like: An annotation with the cluster whose spec was copied.
     tiphys.dev/succeeds: An annotation with the lost cluster that a restore has replaced with this one.
     tiphys.dev/restore: An annotation with the parameters of the restore that created the cluster, until it ends.

@@ -29,7 +29,7 @@ def add_rollback(runbook: Declaration, spec: WorkflowSpec, container: Callable[.
     has_custom_rollback = bool(runbook.rollback) and not runbook.rollback.startswith("steps.")
     if has_custom_rollback:
         _add_custom_handler(runbook, spec, container)
-    elif runbook.cluster_lock and not spec.on_exit:
+    elif (runbook.cluster_lock or runbook.rollback) and not spec.on_exit:
         undo = container(roll_back_run, timeout=f"{runbook.rollback_seconds // 60}m")._build_template()
         spec.templates = _templates_without(spec, undo.name)
         _add_handler(spec, HANDLER, "roll-back", undo, keep_ledger=not runbook.work_tables)

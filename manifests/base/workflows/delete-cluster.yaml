@@ -5,12 +5,14 @@ metadata:
   name: delete-cluster
   annotations:
     tiphys.dev/about: |
-      Takes a last backup, which is kept for 30 days, and then deletes a cluster with its volumes, its Secrets and its
-      permanent runs. Its backups and its binlog archive stay. By default, it only shows its plan; set `dry-run=false`.
+      Makes a cluster read-only, takes a last backup, which is kept for 30 days, and then deletes the cluster with its
+      volumes, its Secrets and its permanent runs. Its backups and its binlog archive stay. By default, it only shows its
+      plan; set `dry-run=false`.
 
       It refuses a production or protected cluster, one that applications still use, and one that a GitOps tool manages. A
-      webhook can delete only a cluster that was created with `ttl`. Such a cluster gets no last backup. If a run is
-      interrupted, run it again.
+      webhook can delete only a cluster that was created with `ttl`. Such a cluster gets no last backup. A run that fails or
+      is stopped makes the cluster writable again. If it has already deleted the InnoDBCluster, the volumes stay until you
+      run it again.
     workflows.argoproj.io/description: Deletes a cluster and its volumes, after a last backup.
     workflows.argoproj.io/title: Delete cluster
   labels:
@@ -29,7 +31,7 @@ spec:
           - "false"
         value: "true"
       - name: make-backup
-        description: Take a last backup, which is kept for 30 days. If empty, only a temporary cluster gets none.
+        description: Make the cluster read-only, and take a last backup, which is kept for 30 days. If empty, only a temporary cluster gets none. With false, you accept the loss of whatever no other backup has.
         enum:
           - ''
           - "true"
@@ -44,10 +46,6 @@ spec:
   artifactGC:
     strategy: Never
   entrypoint: delete
-  hooks:
-    notify:
-      expression: workflow.status == 'Failed' || workflow.status == 'Error'
-      template: tiphys-notify-hook
   metrics:
     prometheus:
       - name: tiphys_runs_total
@@ -77,6 +75,7 @@ spec:
             value: delete-cluster
           - key: phase
             value: '{{status}}'
+  onExit: afterwards
   podMetadata:
     labels:
       app.kubernetes.io/name: tiphys-step
@@ -305,11 +304,6 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/needs-backup
-          - name: writes
-            description: Rows that applications have written so far, to detect later writes.
-            valueFrom:
-              default: ''
-              path: /tmp/outputs/writes
           - name: internal_unchanged
             globalName: internal_unchanged
             valueFrom:
@@ -677,22 +671,17 @@ spec:
           tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
-      name: delete-cluster
+      name: stop-writes
       activeDeadlineSeconds: 315360000
       automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
-          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
-          - "--make-backup={{=replace(inputs.parameters['make-backup'], '$', '$' + '$')}}"
-          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
-          - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
-          - "--writes={{=replace(inputs.parameters['writes'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
           - step
-          - delete-cluster
+          - stop-writes
         env:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
@@ -745,11 +734,238 @@ spec:
       inputs:
         parameters:
           - name: cluster
+          - name: can-ask
+            value: "false"
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
+          - name: next
+            description: What to do next, as a JSON list, best first.
+            globalName: next
+            valueFrom:
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
+              path: /tmp/outputs/next
+          - name: summary
+            description: The result, or the plan of a dry run.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
+        limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: delete-cluster
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--make-backup={{=replace(inputs.parameters['make-backup'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
+          - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - delete-cluster
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.11.0"
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
+          - name: S3_BUCKET
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: bucket
+                optional: true
+          - name: S3_ENDPOINT
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: endpoint
+                optional: true
+          - name: S3_REGION
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: region
+                optional: true
+          - name: AWS_ACCESS_KEY_ID
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: accessKey
+                optional: true
+          - name: AWS_SECRET_ACCESS_KEY
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: secretKey
+                optional: true
+          - name: AWS_SESSION_TOKEN
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: sessionToken
+                optional: true
+          - name: S3_PROFILE
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: profile
+                optional: true
+          - name: S3_CREDENTIALS
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: credentials
+                optional: true
+          - name: S3_CA_BUNDLE
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: caBundle
+                optional: true
+          - name: S3_PATH_STYLE
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-path-style
+                optional: true
+          - name: S3_SERVER_SIDE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-server-side-encryption
+                optional: true
+          - name: S3_KMS_KEY_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-kms-key-id
+                optional: true
+          - name: S3_STORAGE_CLASS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-storage-class
+                optional: true
+          - name: S3_CHECKSUM
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-checksum
+                optional: true
+          - name: S3_TIMEOUT_SECONDS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-timeout-seconds
+                optional: true
+          - name: S3_PREFIX
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-prefix
+                optional: true
+          - name: TIPHYS_INSTALLATION_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: installation-id
+                optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
+          - name: TIPHYS_CAN_ASK
+            value: "false"
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_ANSWERED_RUN
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_MUTEXES
+            value: cluster-{cluster},change-{cluster}
+          - name: TIPHYS_RUNBOOK
+            value: delete-cluster
+        image: registry.invalid/tiphys/step:0.11.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
           - name: dry-run
           - name: make-backup
           - name: accept
           - name: backup
-          - name: writes
           - name: can-ask
             value: "false"
       outputs:
@@ -806,6 +1022,93 @@ spec:
         - - name: approval
             template: delete-approved
             when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-undo
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--keep-ledger={{=replace(inputs.parameters['keep-ledger'], '$', '$' + '$')}}"
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - drill-undo
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.11.0"
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
+        image: registry.invalid/tiphys/step:0.11.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: keep-ledger
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
+        limit: "3"
+        retryPolicy: Always
+      timeout: "5m"
+    - name: afterwards
+      steps:
+        - - name: roll-back
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: keep-ledger
+                  value: "true"
+            continueOn:
+              error: true
+              failed: true
+            template: drill-undo
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', '''']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} != Succeeded'
+        - - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+            when: '{{workflow.status}} != Succeeded'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
@@ -976,6 +1279,13 @@ spec:
                 - name: can-ask
                   value: "true"
             template: check-deletion
+        - - name: stop-writes
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+            template: stop-writes
+            when: '{{steps.check-deletion.outputs.parameters.asks-approval}} != true && ({{steps.check-deletion.outputs.parameters.go}} == true && {{steps.check-deletion.outputs.parameters.needs-backup}} == true)'
         - - name: backup
             arguments:
               parameters:
@@ -990,7 +1300,7 @@ spec:
                 - name: method
                   value: tiphys
                 - name: server
-                  value: ''
+                  value: primary
                 - name: rate-limit
                   value: "0"
                 - name: lock-timeout
@@ -1024,8 +1334,6 @@ spec:
                   value: '{{workflow.parameters.accept}}'
                 - name: backup
                   value: '{{=workflow.outputs?.parameters?.backup ?? false}}'
-                - name: writes
-                  value: '{{steps.check-deletion.outputs.parameters.writes}}'
             template: delete-cluster
             when: '{{steps.check-deletion.outputs.parameters.asks-approval}} != true && ({{steps.check-deletion.outputs.parameters.go}} == true)'
       synchronization:
@@ -1136,19 +1444,6 @@ spec:
           - configMapKeyRef:
               name: tiphys-settings
               key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: tiphys-notify-hook
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: tiphys-notify
-            continueOn:
-              error: true
-              failed: true
-            template: tiphys-notify
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

@@ -14,12 +14,15 @@ from steps.backups.loading.adapt import for_target
 from steps.backups.loading.rows import Target
 from steps.backups.loading.settings import STRICT_MODE_FIX, has_strict_secondary
 from steps.clients.mysql.connection import Connection, query, refuses_statement
+from steps.clients.mysql.tokens import Name
+from steps.cluster.destruction.gate import Tables, destroy
+from steps.cluster.destruction.proofs import OwnTables
 from steps.core.advice import Advice, Risk
 from steps.core.errors import Refused
 from steps.core.submission import submit
 from steps.core.text import join_names
 
-_PROBE = "mysql.tiphys_strict_mode_probe"
+_PROBE = Name("mysql", "tiphys_strict_mode_probe")
 _NOT_IN_TEMPORARY_TABLES = ("CONSTRAINT ", "FULLTEXT KEY ", "SPATIAL KEY ")
 _STORED_DIFFERENTLY = re.compile(r"ROW_FORMAT=COMPRESSED|KEY_BLOCK_SIZE|COMPRESSION|ENCRYPTION")
 """Options for which strict mode rejects any temporary table. They are tried with an ordinary one, without logging."""
@@ -100,7 +103,7 @@ def _strict_mode_error(connection: Connection, definition: str) -> str:
     kept = ", ".join(line for line in lines if not line.startswith(_NOT_IN_TEMPORARY_TABLES))
     statement = f"CREATE {kind} {_PROBE} ({kept}){options}"
     if kind == "TABLE":
-        query(connection, f"DROP TABLE IF EXISTS {_PROBE}")  # An interrupted run may have left it.
+        _drop_probe(connection)  # An interrupted run may have left it.
     error = _error_of(connection, statement, is_strict=True)
     return error if error and not _error_of(connection, statement, is_strict=False) else ""
 
@@ -114,5 +117,9 @@ def _error_of(connection: Connection, statement: str, *, is_strict: bool) -> str
         if not refuses_statement(error):
             raise
         return f"{error.errno}: {error.msg}".rstrip(".")
-    query(connection, f"DROP TABLE {_PROBE}")
+    _drop_probe(connection)
     return ""
+
+
+def _drop_probe(connection: Connection) -> None:
+    destroy(Tables(connection, [_PROBE]), OwnTables(lambda table: table == _PROBE))

@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from steps.clients.mysql.connection import Connection, query
+from steps.cluster.destruction.work_tables import drop_work_tables
 from steps.cluster.state.restores.state import SCHEMA
 from steps.core.log import log
 
@@ -55,7 +56,7 @@ def unlogged_load(connection: Connection, is_alone: IsAlone) -> Iterator[IsAlone
         yield never_alone
     if query(connection, f"SHOW TABLES IN {SCHEMA} LIKE '{MARKERS}'"):
         query(connection, f"DELETE FROM {SCHEMA}.{MARKERS}")
-        query(connection, f"DROP TABLE {SCHEMA}.{MARKERS}")
+        drop_work_tables(connection, MARKERS)
 
 
 def _prepare(connection: Connection) -> bool:

@@ -4,7 +4,7 @@ import dataclasses
 import re
 import time
 import uuid
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from steps.backups.dump_format.manifest import MANIFEST
@@ -28,7 +28,9 @@ from steps.backups.swap.displaced_tables import READ_ONLY, Move
 from steps.backups.swap.old_rows import describe_old_rows
 from steps.backups.swap.replace import Hooks, discard, replace_tables
 from steps.backups.swap.short_locks import with_short_locks
-from steps.clients.mysql.connection import Connection, query, quoted
+from steps.clients.mysql.connection import Connection, query
+from steps.cluster.destruction.gate import Schemas, destroy
+from steps.cluster.destruction.proofs import Masked
 from steps.cluster.state.restores.scope import ExistingObjects, read_existing_objects
 from steps.cluster.state.restores.state import (
     LOCK,
@@ -137,6 +139,7 @@ def restore_from(
     plan: RestorePlan | None = None,
     hooks: Hooks | None = None,
     parameters: Parameters | None = None,
+    masked: Masked | None = None,
     keep_read_only: bool = True,
 ) -> RestoreOutputs:
     """Restore a dump into the group whose primary is `target`.
@@ -156,6 +159,7 @@ def restore_from(
         plan: The objects to restore, instead of those that `only` and `tables` select.
         parameters: The run's parameters, which are stored with a new restore.
         keep_read_only: Make the schemas READ ONLY that were so in the backup.
+        masked: The proof with which the replaced tables are dropped. Without it, they are kept aside.
 
     Raises:
         Refused: The restore would overwrite data, or the cluster cannot load the dump. Nothing was changed.
@@ -207,13 +211,13 @@ def restore_from(
         lifted = [move.schema for move in aside.of(READ_ONLY) if move.schema not in plan.scope.schemas]
         if read_only := [*lifted, *(read_only_in_dump(plan) if keep_read_only else ())]:
             with_short_locks(target, read_only, lambda worker: set_read_only(worker, read_only, is_on=True))
-        if plan.is_masked:
-            _drop_schemas(connection, aside.schemas.values())
+        if masked and aside.schemas:
+            destroy(Schemas(connection, aside.schemas.values()), masked)
         rows = sum(restore_state.loaded_rows(connection, state).values())
         seconds = next(restore.seconds for restore in read_restores(connection) if restore.id == state.id)
         missing = read_missing(connection, state.id)
         wanted, absent = state.accounts or [], objects.missing_accounts(connection, plan)
-    old_schemas = "" if plan.is_masked else ",".join(aside.schemas.values())
+    old_schemas = "" if masked else ",".join(aside.schemas.values())
     log(
         "restore-finished",
         backup=name,
@@ -241,11 +245,6 @@ def restore_from(
         accounts_created=", ".join(account for account in wanted if account not in absent),
         accounts_skipped=", ".join(account for account in absent if account not in wanted),
     )
-
-
-def _drop_schemas(connection: Connection, schemas: Iterable[str]) -> None:
-    for schema in schemas:
-        query(connection, f"DROP SCHEMA IF EXISTS {quoted(schema)}")
 
 
 @dataclass(frozen=True)
@@ -389,7 +388,7 @@ def _run_or_roll_back(
         Temporary: Nothing is rolled back, and the next attempt resumes the restore.
     """
     if state.phase == ROLLING_BACK:
-        displaced_tables.rollback(target, state)
+        displaced_tables.rollback(target, state, plan)
         raise StepError(f"{state.failure} The replaced objects were put back.")
     try:
         _run_phases(connection, source, target, plan, state, options)
@@ -412,7 +411,7 @@ def _run_or_roll_back(
             raise
         restore_state.save_value(connection, state, "failure", str(error))
         restore_state.enter_phase(connection, state, ROLLING_BACK)
-        displaced_tables.rollback(target, state)
+        displaced_tables.rollback(target, state, plan)
         error.add_sequels("The replaced objects were put back.")
         raise
 

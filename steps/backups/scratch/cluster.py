@@ -23,10 +23,11 @@ from steps.backups.scratch.spec import scratch_fields, scratch_profiles, source_
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.owner import owner_of
-from steps.clients.kube.pods import name_of
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.option_file import merge_settings
+from steps.cluster.destruction.gate import Volumes, destroy
+from steps.cluster.destruction.proofs import OwnScratchCluster
 from steps.cluster.locks import journal
 from steps.cluster.locks.cluster_lock import ClusterLock
 from steps.cluster.model import client
@@ -243,7 +244,7 @@ def remove(kube: Kube, name: str, workflow: str, seconds: float = REMOVE_SECONDS
             The first wait is extended if the pods' grace period is longer.
 
     Raises:
-        Refused: The deletion would stop another workload.
+        Refused: The deletion would stop another workload, or nothing records that the volumes are the run's.
         Temporary: A timeout expired. Calling this again continues the removal.
     """
     found = kube.find_cluster(name)
@@ -256,9 +257,8 @@ def remove(kube: Kube, name: str, workflow: str, seconds: float = REMOVE_SECONDS
         kube.delete(CLUSTERS, name, uid=found.uid)
         log("scratch-cluster-deletion-started", cluster=name)
     wait_for_stop(kube, name, seconds)
-    claims = own_claims(kube, name)
-    for claim in claims:
-        delete_if_present(kube, "persistentvolumeclaims", name_of(claim))
+    if claims := own_claims(kube, name):
+        destroy(Volumes(kube, claims), OwnScratchCluster(ClusterHandle(kube, name), workflow, found))
     secret = kube.find("secrets", secret_name(name))
     if secret is not None and Meta(secret).labels.get(LABEL) == workflow:
         delete_if_present(kube, "secrets", secret_name(name))

@@ -16,6 +16,7 @@ from steps.backups.swap.catalog import Catalog, read_catalog
 from steps.backups.swap.displaced_tables import Move
 from steps.backups.swap.staging import ForeignKey, Name, TemporaryNames, foreign_keys, qualified
 from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
+from steps.cluster.destruction.gate import Tables, destroy
 
 KEPT, LOST = "child-key", "lost-key"
 """The values of `Move.kind` for foreign keys that point from other tables to the swapped tables.
@@ -80,8 +81,9 @@ def rehearse(connection: Connection, item: ChildKey, names: TemporaryNames) -> s
     The test uses an empty copy of the child table.
     """
     parent = names.staged(item.key.parent)
-    probe = qualified((parent[0], names.of("probe", "")))
-    query(connection, f"DROP TABLE IF EXISTS {probe}")
+    name = parent[0], names.of("probe", "")
+    probe = qualified(name)
+    destroy(Tables(connection, [name]), names.proof)
     problem = ""
     try:
         query(connection, f"CREATE TABLE {probe} LIKE {qualified(item.child)}")
@@ -90,5 +92,5 @@ def rehearse(connection: Connection, item: ChildKey, names: TemporaryNames) -> s
         if not refuses_statement(error):
             raise
         problem = str(error)
-    query(connection, f"DROP TABLE IF EXISTS {probe}")
+    destroy(Tables(connection, [name]), names.proof)
     return problem

@@ -14,7 +14,7 @@ the old tables.
 
 import json
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, NamedTuple
@@ -27,6 +27,7 @@ from steps.backups.dump_format.server_schema import read_libraries
 from steps.backups.loading import objects, state
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted
+from steps.cluster.destruction.gate import Proof, Schemas, Tables, destroy, drop_if_empty
 from steps.cluster.state.restores.scope import ExistingObjects, Scope, displaced_schema_name
 from steps.cluster.state.restores.state import ROLLED_BACK, SCHEMA, Restore
 from steps.core.errors import Refused, StepError
@@ -348,11 +349,26 @@ def reason_to_keep(target: Target, restore: Restore, plan: RestorePlan) -> str:
     return ""
 
 
-def rollback(target: Target, restore: Restore) -> None:
+@dataclass(frozen=True)
+class OnlyRestoredRows(Proof[Tables | Schemas]):
+    """The tables are those that a restore has recorded as its own, and have only the rows that it has loaded."""
+
+    primary: Target
+    restore: Restore
+    plan: RestorePlan
+
+    def objections(self, target: Tables | Schemas) -> Iterator[str]:
+        if reason := reason_to_keep(self.primary, self.restore, self.plan):
+            yield reason
+
+
+def rollback(target: Target, restore: Restore, plan: RestorePlan) -> None:
     """Roll a restore back by dropping the restored objects and putting the original ones back.
 
-    The restore then enters the `ROLLED_BACK` phase. Before starting a rollback, call `reason_to_keep` to check that no
-    client's changes would be lost. To resume an interrupted rollback, call this function again.
+    The restore then enters the `ROLLED_BACK` phase. To resume an interrupted rollback, call this function again.
+
+    Raises:
+        Refused: A client has written to the restored tables.
     """
     with target.session() as connection:
         aside = read_displaced(connection, restore)
@@ -360,13 +376,12 @@ def rollback(target: Target, restore: Restore) -> None:
         tables = [m for m in aside.of("table") if _exists(connection, m._replace(schema=old_schemas[m.schema]))]
         # If an earlier rollback attempt has already moved the old tables back, do not drop the live tables again.
         if tables or not aside.of("table"):
-            for move in aside.of("schema"):
-                if move.schema in restore.scope.schemas:
-                    query(connection, f"DROP DATABASE IF EXISTS {quoted(move.schema)}")
-                    query(connection, move.back)
-            restored = [f"{quoted(schema)}.{quoted(table)}" for schema, table in sorted(restore.scope.tables)]
-            if restored:
-                query(connection, f"DROP TABLE IF EXISTS {', '.join(restored)}")
+            proof = OnlyRestoredRows(target, restore, plan)
+            whole = [move for move in aside.of("schema") if move.schema in restore.scope.schemas]
+            destroy(Schemas(connection, [move.schema for move in whole]), proof)
+            for move in whole:
+                query(connection, move.back)
+            destroy(Tables(connection, sorted(restore.scope.tables)), proof)
             if tables:
                 query(connection, _rename(tables, old_schemas, back=True))
         for move in [candidate for kind in _ROLLBACK_ORDER for candidate in aside.of(kind)]:
@@ -378,8 +393,6 @@ def rollback(target: Target, restore: Restore) -> None:
             query(connection, f"USE {quoted(move.schema)}")
             objects.run_statements(connection, f"{move.kind} {move.schema}.{move.name}", statements(move.back))
         for old_schema in old_schemas.values():
-            any_table_sql = "SELECT 1 FROM information_schema.tables WHERE table_schema = %s LIMIT 1"
-            if not query(connection, any_table_sql, [old_schema]):
-                query(connection, f"DROP DATABASE IF EXISTS {quoted(old_schema)}")
+            drop_if_empty(connection, old_schema)
         state.enter_phase(connection, restore, ROLLED_BACK)
     log("tables-rolled-back", tables=len(aside.of("table")), schemas=sorted(old_schemas))

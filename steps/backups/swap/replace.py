@@ -28,7 +28,8 @@ from steps.backups.swap.rename import Guard, Swap
 from steps.backups.swap.short_locks import lock_tables, with_short_locks
 from steps.backups.swap.staging import TemporaryNames, live_name, qualified, staged_plan
 from steps.backups.swap.triggers import Trigger
-from steps.clients.mysql.connection import Connection, query, quoted
+from steps.clients.mysql.connection import Connection, query
+from steps.cluster.destruction.gate import Schemas, Tables, destroy, drop_if_empty
 from steps.cluster.model.application_account import import_definer
 from steps.cluster.state.restores.scope import read_existing_objects
 from steps.cluster.state.restores.state import (
@@ -235,10 +236,8 @@ def discard(connection: Connection, target: Target, state: Restore) -> None:
         for item in sorted(catalog.attached):
             if item.kind == TRIGGER and item.name.startswith(names.prefix):
                 query(worker, f"DROP TRIGGER IF EXISTS {qualified((item.table[0], item.name))}")
-        for schema_name in sorted(
-            set(aside.schemas.values()) - {schema for schema, _ in catalog.tables | catalog.views}
-        ):
-            query(worker, f"DROP DATABASE IF EXISTS {quoted(schema_name)}")
+        for schema in aside.schemas.values():
+            drop_if_empty(worker, schema)
 
     query(connection, f"DROP USER IF EXISTS {names.account}")
     with_short_locks(target, names.schemas, remove)
@@ -260,10 +259,9 @@ def _drop_temporary_objects(connection: Connection, state: Restore) -> None:
     """Drop a restore's staging schemas and its temporary tables and views. The replaced tables are never dropped."""
     names = TemporaryNames(state)
     catalog = read_catalog(connection, names.schemas)
-    for table in sorted(name for name in catalog.tables if name[1].startswith(f"{names.prefix}new_")):
-        query(connection, f"DROP TABLE {qualified(table)}")
+    incoming = sorted(name for name in catalog.tables if name[1].startswith(f"{names.prefix}new_"))
+    destroy(Tables(connection, incoming), names.proof)
     for view in sorted(name for name in catalog.views if name[1].startswith(names.prefix)):
         query(connection, f"DROP VIEW {qualified(view)}")
-    query(connection, f"DROP TABLE IF EXISTS {', '.join(map(qualified, restore_state.swap_markers(state)))}")
-    for staging in names.schemas.values():
-        query(connection, f"DROP DATABASE IF EXISTS {quoted(staging)}")
+    destroy(Tables(connection, restore_state.swap_markers(state)), names.proof)
+    destroy(Schemas(connection, names.schemas.values()), names.proof)

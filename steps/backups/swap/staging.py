@@ -11,6 +11,7 @@ from steps.backups.dump_format.metadata import RestorePlan, SchemaPlan, TablePla
 from steps.backups.loading.tables import StagedTable
 from steps.backups.swap.displaced_tables import with_schema_name
 from steps.clients.mysql.connection import QUOTED_NAME, quoted, unquoted
+from steps.cluster.destruction.proofs import OwnTables
 from steps.cluster.state.restores.state import Restore
 
 Name = tuple[str, str]
@@ -58,6 +59,11 @@ class TemporaryNames:
         scope = self.restore.scope
         live = sorted(scope.schemas | {schema for schema, _ in scope.tables})
         return {schema: f"{self.prefix}{number}" for number, schema in enumerate(live)}
+
+    @property
+    def proof(self) -> OwnTables:
+        """The proof that a table belongs to this restore, whose random ID is in the table's or its schema's name."""
+        return OwnTables(lambda table: any(name.startswith(self.prefix) for name in table))
 
     def of(self, kind: str, name: str) -> str:
         """Return an object's temporary name, which is always short and contains only ASCII characters."""

@@ -4,10 +4,13 @@ import uuid
 from collections.abc import Mapping
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.cluster.destruction.gate import drop_if_empty
+from steps.cluster.destruction.work_tables import SCHEMA, drop_work_tables
 from steps.core.errors import Temporary
 from steps.core.polling import now, poll_until
 
-SCHEMA, TABLE = "tiphys", "tiphys.deploy_proof"
+_NAME = "deploy_proof"
+TABLE = f"{SCHEMA}.{_NAME}"
 
 
 def prove_write(
@@ -35,10 +38,8 @@ def prove_write(
                 _read_back(pod, address, credentials, row_id, started + timeout)
             return now() - started
         finally:
-            query(writer, f"DROP TABLE IF EXISTS {TABLE}")
-            tables = query(writer, "SELECT COUNT(*) FROM information_schema.tables WHERE table_schema=%s", [SCHEMA])
-            if tables[0][0] == 0:
-                query(writer, f"DROP SCHEMA IF EXISTS {SCHEMA}")
+            drop_work_tables(writer, _NAME)
+            drop_if_empty(writer, SCHEMA)
 
 
 def _read_back(pod: str, address: str, credentials: Credentials, row_id: str, deadline: float) -> None:

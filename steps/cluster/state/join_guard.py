@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, NO_QUERY_LOGS, Credentials, query
 from steps.clients.mysql.tokens import Name
+from steps.cluster.destruction.work_tables import SCHEMA
 from steps.cluster.state.topology import Member
-from steps.cluster.state.work_tables import SCHEMA
 from steps.core.errors import Temporary
 
 VIEW = Name(SCHEMA, "join_guard")

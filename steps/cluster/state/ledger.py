@@ -13,6 +13,8 @@ import mysql.connector
 
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.clients.mysql.error_numbers import suppress_mysql
+from steps.cluster.destruction.gate import drop_if_empty
+from steps.cluster.destruction.work_tables import SCHEMA, drop_work_tables
 from steps.core.advice import Risk, manual
 from steps.core.errors import Temporary
 from steps.core.log import log
@@ -25,7 +27,7 @@ _MISSING = (1049, 1146)
 """MySQL error numbers for an unknown schema and an unknown table."""
 _LOCK, _LOCK_SECONDS = "tiphys.ledger", 20
 _FOREIGN_HOLDER = "SELECT id, user FROM information_schema.processlist WHERE id = IS_USED_LOCK(%s) AND user <> %s"
-_DROP_WORK_TABLES = "DROP TABLE IF EXISTS tiphys.ledger_new, tiphys.ledger_old"
+_WORK_TABLES = ("ledger_new", "ledger_old")
 
 CREATE = (
     "CREATE SCHEMA IF NOT EXISTS tiphys",
@@ -144,16 +146,15 @@ def _drop_if_only(connection: Connection, runs: Collection[str]) -> bool:
     with _write_lock(connection, "tiphys.ledger"):
         if _row_counts(connection).keys() - set(runs):
             return False
-        query(connection, "DROP TABLE IF EXISTS tiphys.ledger")
-    tables = query(connection, "SELECT table_name FROM information_schema.tables WHERE table_schema = 'tiphys'")
-    if all(name in ("ledger_new", "ledger_old") for (name,) in tables):
-        query(connection, "DROP SCHEMA IF EXISTS tiphys")
+        drop_work_tables(connection, "ledger")
+    drop_work_tables(connection, *_WORK_TABLES)
+    drop_if_empty(connection, SCHEMA)
     return True
 
 
 def _rebuild_without(connection: Connection, runs: Collection[str]) -> None:
     """Replace `tiphys.ledger` with a copy that omits the rows of `runs`."""
-    query(connection, _DROP_WORK_TABLES)
+    drop_work_tables(connection, *_WORK_TABLES)
     # Make sure that every member has the table, because RENAME TABLE would stop the applier of a member without it.
     _create(connection)
     query(connection, "CREATE TABLE tiphys.ledger_new LIKE tiphys.ledger")
@@ -164,7 +165,7 @@ def _rebuild_without(connection: Connection, runs: Collection[str]) -> None:
             if run not in runs:
                 query(connection, copy, (run, client))
         query(connection, "RENAME TABLE tiphys.ledger TO tiphys.ledger_old, tiphys.ledger_new TO tiphys.ledger")
-    query(connection, _DROP_WORK_TABLES)
+    drop_work_tables(connection, *_WORK_TABLES)
 
 
 @contextmanager

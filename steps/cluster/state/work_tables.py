@@ -5,9 +5,10 @@ from collections.abc import Sequence
 
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.tokens import Name
+from steps.cluster.destruction.gate import drop_if_empty
+from steps.cluster.destruction.work_tables import SCHEMA, drop_work_tables
 from steps.core.log import log
 
-SCHEMA = "tiphys"
 WORK_TABLE = re.compile(r"(undo_[0-9a-f]{12})(_\d+)?")
 """Matches the names of an undo's work tables. Staging tables have a numeric suffix, and the progress table has none."""
 
@@ -38,6 +39,5 @@ def read_work_tables(connection: Connection) -> dict[str, list[Name]]:
 
 def drop_tables(connection: Connection, tables: Sequence[Name]) -> None:
     if tables:
-        query(connection, f"DROP TABLE IF EXISTS {', '.join(table.sql for table in tables)}")
-        if not query(connection, f"SHOW TABLES FROM {SCHEMA}"):
-            query(connection, f"DROP SCHEMA IF EXISTS {SCHEMA}")
+        drop_work_tables(connection, *(name.table for name in tables))
+        drop_if_empty(connection, SCHEMA)

@@ -1,10 +1,11 @@
-"""The declaration of `delete-cluster`. It needs no rollback, because another run finishes an interrupted one."""
+"""The declaration of `delete-cluster`. Its steps take the cluster lock themselves, because it must span the backup."""
 
 from steps.core.runbook import PREFLIGHT, Declaration
 
 RUNBOOK = Declaration(
     name="delete-cluster",
     changes=("data",),
+    rollback="steps.runbooks.delete_cluster.hold:roll_back",
     dry_run=PREFLIGHT,
     account="tiphys-deletions",
     webhook=("cluster", "dry-run", "accept"),
@@ -15,5 +16,6 @@ RUNBOOK = Declaration(
 
 STEPS = {
     "check-deletion": ("steps.runbooks.delete_cluster.step:check_deletion", "Check that a cluster may be deleted."),
+    "stop-writes": ("steps.runbooks.delete_cluster.step:stop_writes", "Make a cluster read-only for its last backup."),
     "delete-cluster": ("steps.runbooks.delete_cluster.step:delete_cluster", "Delete a cluster with its volumes."),
 }

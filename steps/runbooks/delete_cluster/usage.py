@@ -1,39 +1,49 @@
-"""Reads whether applications still use a cluster, and which Secrets they have."""
+"""Reads whether applications still use a cluster, and whether a backup could have all of its data."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 
 from steps.clients.mysql.connection import query
+from steps.clients.mysql.prepared_xa import read_prepared
 from steps.cluster.model.handle import ClusterHandle
-from steps.cluster.model.operator.names import SYSTEM_SCHEMAS
 from steps.cluster.state.activity.administrators import application_sessions
-from steps.cluster.state.application_login import read_logins
-from steps.cluster.state.operator.accounts import names_in_secrets
+from steps.cluster.state.operator.accounts import is_internal, names_in_secrets
 from steps.cluster.state.primary import primary_session
-from steps.cluster.state.topology import read_topology
+from steps.cluster.state.topology import Topology, read_topology
 from steps.core.threads import map_in_threads
 
-_WRITES = """
-SELECT object_schema, SUM(count_write) FROM performance_schema.table_io_waits_summary_by_table
-WHERE object_type = 'TABLE' GROUP BY object_schema
+_REFUSED_WRITERS = """
+SELECT user FROM performance_schema.events_errors_summary_by_user_by_error
+WHERE error_name = 'ER_OPTION_PREVENTS_STATEMENT' AND user IS NOT NULL AND last_seen >= FROM_UNIXTIME(%s)
 """
 
 
 @dataclass(frozen=True)
 class Usage:
-    """`writes` is the number of rows written to the applications' tables. GTIDs would also count the Routers' own."""
+    """The clients of a cluster.
 
+    Attributes:
+        writers: The applications' accounts that have tried to write since the cluster was made read-only.
+        prepared: The XIDs of prepared XA transactions, whose rows no backup has.
+    """
+
+    topology: Topology
     sessions: Sequence[str]
-    writes: int
-    secrets: Sequence[str]
+    writers: Sequence[str]
+    prepared: Sequence[str]
 
 
-def read_usage(cluster: ClusterHandle) -> Usage:
+def read_usage(cluster: ClusterHandle, read_only_since: int | None) -> Usage:
     """Raise StepError if the cluster has no primary, or if a member cannot be read."""
     with primary_session(cluster) as connection:
-        secrets = [login.secret for login in read_logins(cluster, connection) if login.secret]
         own_accounts = names_in_secrets(cluster)
-        members = read_topology(cluster).members
-        sessions = map_in_threads(lambda each: application_sessions(each, cluster.credentials, own_accounts), members)
-        writes = sum(rows for schema, rows in query(connection, _WRITES) if schema not in ("tiphys", *SYSTEM_SCHEMAS))
-    return Usage([each for of_member in sessions for each in of_member], int(writes), secrets)
+        topology = read_topology(cluster)
+        sessions = map_in_threads(
+            lambda each: application_sessions(each, cluster.credentials, own_accounts), topology.members
+        )
+        refused = [user for (user,) in query(connection, _REFUSED_WRITERS, [read_only_since])]
+        # Tiphys's own checks log in as root.
+        writers = [user for user in refused if user != cluster.credentials.user and not is_internal(user, own_accounts)]
+        return Usage(
+            topology, [each for of_member in sessions for each in of_member], writers, read_prepared(connection)
+        )

@@ -11,15 +11,15 @@ from steps.backups.restoring import stored_request
 from steps.clients.kube.errors import Conflict
 from steps.clients.kube.metadata import Meta
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Credentials
+from steps.cluster.destruction.deletion_record import withdraw_record
 from steps.cluster.model import options as shared
-from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.data_volumes import class_in_spec
 from steps.cluster.model.operator.resources import spec_resources
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.model.policy.declared import with_declared
-from steps.cluster.model.policy.expiry import EXPIRES, TEMPORARY, check_ttl, set_expiry, ttl_option
-from steps.cluster.model.policy.production import is_production
+from steps.cluster.model.policy.expiry import check_ttl, end_expiry_of_production, set_expiry, ttl_option
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec import gitops
 from steps.cluster.model.spec import options as spec_options
@@ -71,6 +71,7 @@ from steps.core.text import counted, sentence
 from steps.orchestration.frame.change import Change
 from steps.orchestration.frame.plan import Plan
 from steps.runbooks.deploy_cluster.earlier import Earlier, find_earlier
+from steps.runbooks.deploy_cluster.expired import refuse_late_postponement
 from steps.runbooks.deploy_cluster.runbook import RUNBOOK
 from steps.runbooks.deploy_cluster.safeguards import new_labels, refuse_drills_from_event, start_protection
 
@@ -148,6 +149,10 @@ class DeployOptions(TargetOptions):
     profile: str | None = option_field(spec_options.profile)
     dry_run: bool = option_field(shared.dry_run)
     ttl: str | None = option_field(ttl_option)
+
+    @property
+    def has_size(self) -> bool:
+        return any(each is not None for each in (self.servers, self.routers, self.profile))
 
     def request(self, existing: Cluster | None = None) -> ClusterRequest:
         """Return the requested cluster. An omitted count is that of `existing`, or else the default."""
@@ -271,18 +276,20 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
         if existing:
             labelled = Cluster(merge_specs(existing, {"metadata": {"labels": request.labels}}))
             check_ttl(self.kube, labelled, ttl, is_new=is_created_by_this_run(existing))
+        elif not self._is_part_of_restore:
+            refuse_late_postponement(self.handle, self.run_name, ttl, has_size=self.options.has_size)
 
     def _update_expiry(self) -> None:
         if self.options.ttl:
             self.expiry = set_expiry(self.kube, self.resource, self.options.ttl)
-        elif TEMPORARY in self.resource.annotations and is_production(self.resource.labels):
-            # Otherwise, the cluster would be deleted as soon as it lost the label.
-            self.kube.annotate(CLUSTERS, self.cluster, {TEMPORARY: None, EXPIRES: None})
+        else:
+            end_expiry_of_production(self.kube, with_declared(self.kube, self.resource))
 
     def apply(self, found: _Found) -> None:
         kube, cluster = self.kube, self.cluster
         servers, routers = found.request.servers, found.request.routers
         change = create_or_update(self.handle, found.request, found.earlier)
+        withdraw_record(self.handle)  # The volumes may be those of a deletion that was stopped.
         git_change = gitops.announce(found.existing, found.patch.get("spec", {})) if found.existing else ""
         self.result = replace(self.result, change=change, git_change=git_change)
         # `resource` is first read here, because a new cluster did not exist before.

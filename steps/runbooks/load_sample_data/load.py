@@ -13,6 +13,8 @@ from threading import Lock
 
 from steps.backups.dump_format.server_schema import read_libraries
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, quoted, session
+from steps.cluster.destruction.gate import Schemas, destroy
+from steps.cluster.destruction.proofs import OwnTables
 from steps.cluster.state.restores.scope import displaced_schema_name
 from steps.core.errors import Refused
 from steps.core.log import Progress, log
@@ -166,7 +168,9 @@ def move_aside(connection: Connection, schema: str, found: SchemaContent, replac
 def create_schema(connection: Connection, schema: str, wanted: DataSet) -> None:
     """Drop the schema, recreate it with empty tables, and record the data set's parameters in the progress table."""
     name = quoted(schema)
-    query(connection, f"DROP SCHEMA IF EXISTS {name}")
+    found = inspect_schema(connection, schema)
+    own = found.tables - found.other_tables
+    destroy(Schemas(connection, [schema]), OwnTables(lambda table: table.table in own))
     query(connection, f"CREATE SCHEMA {name} CHARACTER SET utf8mb4")
     query(connection, f"CREATE TABLE {name}.{PROGRESS_TABLE} (number INT PRIMARY KEY, note VARCHAR(500) NOT NULL)")
     query(connection, f"INSERT INTO {name}.{PROGRESS_TABLE} VALUES (-1, %s)", [json.dumps(asdict(wanted))])

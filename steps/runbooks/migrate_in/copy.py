@@ -16,9 +16,10 @@ from steps.backups.restoring.load import restore_from
 from steps.backups.restoring.primary import find_primary, on_primary
 from steps.backups.scratch.dump import RunDump
 from steps.backups.scratch.likeness import copy_time_zones
-from steps.clients.mysql.connection import query, quoted
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.destruction import gate
+from steps.cluster.destruction.proofs import AcceptedLoss
 from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.move_record import Move, update
@@ -83,15 +84,21 @@ def _incomplete(cluster: ClusterHandle, move: Move, missing: str) -> StepError:
     return StepError(f"The copy lacks {reasons}.", None, [change, move.start_over()])
 
 
-def end_attempt(primary: Target, move: Move, drop: Sequence[str] = ()) -> None:
-    """Remove the channel of an earlier attempt, end its load, and drop schemas."""
+def end_attempt(primary: Target, move: Move) -> None:
+    """Remove the channel of an earlier attempt, and end its load."""
     reset_history(primary)
     with primary.session() as connection:
         remove_channel(connection, CHANNEL)
-        set_read_only(connection, drop, is_on=False)
-        for name in drop:
-            query(connection, f"DROP SCHEMA {quoted(name)}")
         for restore in read_restores(connection):
             if restore.phase not in ENDED_PHASES and f"/move-{move.uid}/" in restore.backup:
                 with local_infile(connection, restore):  # The end of the block reverts that variable.
                     enter_phase(connection, restore, ROLLED_BACK)
+
+
+def drop_copy(primary: Target, schemas: Sequence[str], *, start_over: bool) -> None:
+    """Drop the schemas that an earlier attempt has copied."""
+    consent = "start-over=true"
+    loss = AcceptedLoss({consent: "the earlier copy would be lost"}, given=[consent] if start_over else [])
+    with primary.session() as connection:
+        set_read_only(connection, schemas, is_on=False)
+        gate.destroy(gate.Schemas(connection, schemas), loss)

@@ -45,7 +45,7 @@ from steps.migration.logins import HOST_MAP, parse_host_map
 from steps.migration.source import Schemas, SourceServer
 from steps.orchestration.frame.change import Change
 from steps.orchestration.frame.plan import Plan
-from steps.runbooks.migrate_in.copy import copy_schemas, dump_of, end_attempt
+from steps.runbooks.migrate_in.copy import copy_schemas, drop_copy, dump_of, end_attempt
 from steps.runbooks.migrate_in.preflight import UNSUPPORTED, Preflight
 from steps.runbooks.migrate_in.rehearsal import NOT_REHEARSED, Rehearsal, Rehearsed
 from steps.runbooks.migrate_in.review import Review
@@ -369,7 +369,9 @@ class Follow(MoveChange):
         kube, move = self.kube, found.move
         source = replace(found.source, server=move.server)
         if found.is_new and found.previous:
-            end_attempt(self.primary, update(kube, found.previous, phase=Phase.COPYING, file=""), found.dropped)
+            end_attempt(self.primary, update(kube, found.previous, phase=Phase.COPYING, file=""))
+        if found.dropped:
+            drop_copy(self.primary, found.dropped, start_over=self.options.start_over)
         if found.previous and found.previous.source_cluster != move.source_cluster:
             drop_account(kube, found.previous)
         self.store(move)

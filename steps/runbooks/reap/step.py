@@ -31,6 +31,7 @@ from steps.cluster.model.labels import BACKUPS_LABEL
 from steps.cluster.model.move_record import last_move
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.model.policy.declared import may_be_on, read_declarations
+from steps.cluster.model.policy.expiry import end_expiry_of_production
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.standby_role import role_of
 from steps.cluster.operations.dead_sessions import end_dead_sessions
@@ -61,6 +62,7 @@ from steps.orchestration.stuck.unscheduled import unscheduled_drills
 from steps.runbooks.reap import dead_letters
 from steps.runbooks.reap.expired_clusters import due_deletions, start_deletion
 from steps.runbooks.reap.memoized_runs import is_stuck
+from steps.runbooks.reap.outdated_records import withdraw_deletions, withdraw_removals
 from steps.runbooks.reap.run_history import store_records
 lazy from steps.migration.ending import maintain
 
@@ -130,6 +132,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None], errors: Er
     with errors.collect(what="idle label of schedule-binlogs"):
         resume_if_needed(kube)
     reaper = _Reaper(kube, found, errors)
+    reaper.withdraw_outdated_records()
     reaper.end_hung_backups()
     reaper.end_dead_sessions()
     reaper.start_due_backups()
@@ -208,6 +211,15 @@ class _Reaper:
         self.errors = errors
         self.slow_locks = {name: lock for name, lock in found.stale_locks.items() if _is_slow(lock)}
         self.count = 0
+
+    def withdraw_outdated_records(self) -> None:
+        with self.errors.collect(what="expiries of production clusters"):
+            for cluster in map(read_declarations(self.kube).apply, self.found.clusters):
+                with self.errors.collect(cluster=cluster.name, what="expiry of a production cluster"):
+                    end_expiry_of_production(self.kube, cluster)
+        with self.errors.collect(what="records of deletions"):
+            withdraw_deletions(self.kube)
+            withdraw_removals(self.kube, self.found.clusters)
 
     def end_hung_backups(self) -> None:
         """Make Argo retry the backups that hang. Other runs may be changing a cluster, so a person must end them."""
@@ -300,9 +312,9 @@ class _Reaper:
         found = self.found
         with self.errors.collect(what="expired clusters"):
             clusters = list(map(read_declarations(self.kube).apply, found.clusters))
-            for name, uid in due_deletions(self.kube, clusters, found.at).items():
-                with self.errors.collect(cluster=name, what="expired cluster"):
-                    self.count += start_deletion(self.kube, name, uid, found.runs, found.at)
+            for cluster in due_deletions(clusters, found.at):
+                with self.errors.collect(cluster=cluster.name, what="expired cluster"):
+                    self.count += start_deletion(self.kube, cluster.name, cluster.uid, found.runs, found.at)
 
     def roll_back_journal(self) -> None:
         """Roll back the stale entries that remain in the lock journal, such as those of deleted clusters."""

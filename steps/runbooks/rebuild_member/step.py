@@ -12,6 +12,9 @@ from steps.backups.dump_format.server_schema import Selection
 from steps.backups.status.divergence import backup_advice, rebuild_advice
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.held_gtids import held_gtids
+from steps.cluster.destruction.gate import Proof, Volumes
+from steps.cluster.destruction.proofs import AcceptedLoss
 from steps.cluster.locks.record import SUSPENDED
 from steps.cluster.locks.waiting_rollback import after_rebuild
 from steps.cluster.model import options as shared
@@ -21,7 +24,8 @@ from steps.cluster.model.policy.approval import ApprovalOutputs
 from steps.cluster.model.unconfigured import REBUILT, unconfigured_annotation
 from steps.cluster.operations.new_servers import configure_server
 from steps.cluster.state.divergence import as_member
-from steps.cluster.state.topology import Topology, read_topology
+from steps.cluster.state.held_by_members import HeldByMembers
+from steps.cluster.state.topology import Topology, read_topology, server_addresses
 from steps.core.advice import Advice
 from steps.core.declare import option, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
@@ -281,7 +285,14 @@ class Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
         losses = list(rules.losses(facts).values())
         self.held.save({"server_uuid": old_uuid, "losses": losses, "donor": facts.donor, "unsound": facts.unsound})
         self.kube.annotate(CLUSTERS, self.cluster, {unconfigured_annotation(found.pod): REBUILT})
-        volume.delete(self.handle, found.pod, self.claim_uid)
+        volume.delete(self.handle, found.pod, self.claim_uid, self._proof(facts))
+
+    def _proof(self, facts: rules.Facts) -> Proof[Volumes]:
+        if losses := rules.losses(facts):
+            named = {f"accept={name}": loss for name, loss in losses.items()}
+            return AcceptedLoss(named, given=[f"accept={name}" for name in self.accepted])
+        address = server_addresses(self.handle.servers())[facts.pod]
+        return HeldByMembers(self.handle, facts.pod, held_gtids(address, facts.pod, self.credentials))
 
 
 @step("rebuild-preflight", "preflight")

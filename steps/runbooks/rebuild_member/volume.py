@@ -11,6 +11,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_terminating, name_of
+from steps.cluster.destruction.gate import Proof, Volumes, destroy
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
@@ -58,15 +59,15 @@ def is_in_service(cluster: ClusterHandle, pod: str, uid: str) -> bool:
     return claim is not None and (not is_terminating(claim) or _holder(cluster, pod, uid) is not None)
 
 
-def delete(cluster: ClusterHandle, pod: str, uid: str) -> None:
+def delete(cluster: ClusterHandle, pod: str, uid: str, proof: Proof[Volumes]) -> None:
     """Delete the volume claim with the UID `uid`, and then the pod that uses the claim.
 
     SIGTERM is deferred until both are deleted.
     """
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
     try:
-        with suppress(NotFound, Conflict):  # Ignore a claim that has already been removed or replaced.
-            cluster.kube.delete("persistentvolumeclaims", claim_of(pod), uid=uid)
+        if claim := old_claim(cluster.kube, pod, uid):
+            destroy(Volumes(cluster.kube, [Meta(claim)]), proof)
             log("member-claim-deleted", claim=claim_of(pod), uid=uid)
         if (holder := _holder(cluster, pod, uid)) is not None:
             # Ignore a pod that has already been deleted or replaced.

@@ -4,7 +4,9 @@ from steps.backups.loading import state as restore_state
 from steps.backups.loading.rows import Target
 from steps.backups.restoring.load import LOCK_SECONDS
 from steps.backups.swap.replace import discard
-from steps.clients.mysql.connection import query, quoted
+from steps.clients.mysql.connection import query
+from steps.cluster.destruction.gate import Schemas, destroy
+from steps.cluster.destruction.proofs import OwnTables
 from steps.cluster.model.client import Kube
 from steps.cluster.state.restores.scope import read_existing_objects
 from steps.cluster.state.restores.state import ENDED_PHASES, LOCK, REPLACE_PHASES, ROLLED_BACK, Restore, read_restores
@@ -44,7 +46,7 @@ def drop_unfinished(live: Target, workflow: str) -> list[Restore]:
                 discard(connection, live, state)
             else:
                 for schema in sorted({schema for schema, _ in state.scope.tables}):
-                    query(connection, f"DROP SCHEMA IF EXISTS {quoted(schema)}")
+                    destroy(Schemas(connection, [schema]), OwnTables(state.scope.tables.__contains__))
                     log("change-undone", what=f"dropped the unfinished schema {schema}")
             restore_state.enter_phase(connection, state, ROLLED_BACK)
         query(connection, "DO RELEASE_LOCK(%s)", [LOCK])

@@ -41,6 +41,7 @@ from steps.backups.restoring.stranded_servers import clean_up_servers
 from steps.clients.mysql.connection import query
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.time_limits import short_time_limits
+from steps.cluster.destruction.proofs import Masked
 from steps.cluster.model.client import CLUSTERS, Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.handle import ClusterHandle
@@ -319,6 +320,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
             workflow=self.workflow,
             accept_missing=options.accept_missing,
             keep_events_disabled=self.keeps_events_disabled,
+            masked=Masked(self.handle) if options.mask else None,
         )
         # Protect a Tiphys backup from pruning with a lease. Other tools' dumps are never pruned and need none.
         with self.lease(self.bucket, found.name, self.workflow) if found.ours else nullcontext():

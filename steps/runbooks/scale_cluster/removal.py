@@ -3,14 +3,21 @@
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
 
+from steps.clients.kube.metadata import Meta
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import held_gtids
+from steps.cluster.destruction.gate import Volumes, destroy
+from steps.cluster.destruction.removal_record import removed_gtids, write_removal
+from steps.cluster.model.handle import ClusterHandle
+from steps.cluster.model.spec.innodbcluster import pod_name
 from steps.cluster.state.divergence import compare_members
 from steps.cluster.state.facts.read_facts import beyond_primary
+from steps.cluster.state.held_by_members import HeldByMembers
 from steps.cluster.state.topology import Topology, executed_gtids, server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot
-from steps.core.errors import StepError
+from steps.core.errors import Refused, StepError
+from steps.core.log import log
 
 
 @dataclass
@@ -23,11 +30,6 @@ class RemovedData:
 
     held: dict[str, GtidSet] = field(default_factory=dict)
     refusals: list[str] = field(default_factory=list)
-
-
-def checked_annotation(pod_or_claim: str) -> str:
-    """Return the InnoDBCluster annotation that has the UID of a removed server's claim if its data was checked."""
-    return f"tiphys.dev/removed-{pod_or_claim.rpartition('-')[2]}"
 
 
 def check(
@@ -87,3 +89,20 @@ def lagging(topology: Topology, pod: str, held: GtidSet, credentials: Credential
     if behind:
         return f"transactions of {pod} are not yet applied on {', '.join(behind)}"
     return "" if others else f"no other member is ONLINE; {topology.summary()}"
+
+
+def delete_claim(cluster: ClusterHandle, name: str) -> None:
+    """Delete the claim of a removed server, if the group has the transactions that were recorded for it."""
+    resource = cluster.read()
+    claims = map(Meta, cluster.kube.all("persistentvolumeclaims"))
+    claim = next((each for each in claims if each.name == name), None)
+    ordinal = int(name.rpartition("-")[2])
+    if claim is None:
+        log("claim-not-found", claim=name)
+    elif ordinal < resource.server_count:
+        raise Refused(f"PVC {name} was kept, because another client has added its server to {cluster} again.")
+    elif (gtids := removed_gtids(resource, claim)) is None:
+        raise Refused(f"PVC {name} was kept, because its data was never compared with the group's.")
+    else:
+        destroy(Volumes(cluster.kube, [claim]), HeldByMembers(cluster, pod_name(cluster.name, ordinal), gtids))
+    write_removal(cluster, name, None)

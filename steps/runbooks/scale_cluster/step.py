@@ -9,9 +9,9 @@ from typing import Any
 
 import click
 
-from steps.clients.kube.errors import NotFound
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_ready, name_of
+from steps.cluster.destruction.removal_record import RemovalRecord, removed_gtids, write_removal
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.hold import interrupted_run
 from steps.cluster.model import options as shared
@@ -275,7 +275,7 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
         if data.refusals or (delete_claims and pod not in data.held):
             reasons = "; ".join(data.refusals) or "the group has lost its quorum; run check-cluster"
             raise Refused(f"{cluster}: stopped before the action '{action}': {reasons}.")
-        uid = None
+        record = None
         if pod in data.held:
             wait_until(
                 self.handle,
@@ -287,8 +287,9 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
                 joining=settled.topology.online_pods - {pod},
                 stall_seconds=self.stall_seconds,
             )
-            uid = _claim_uids(kube).get(claim_of(pod))
-        kube.annotate(CLUSTERS, cluster, {removal.checked_annotation(pod): uid})
+            if uid := _claim_uids(kube).get(claim_of(pod)):
+                record = RemovalRecord(uid, data.held[pod])
+        write_removal(self.handle, pod, record)
 
     def _check_again(self, action: Action) -> None:
         """Repeat the safety checks before a server is removed, because the group may have changed since planning."""
@@ -329,7 +330,7 @@ def _own_claims(kube: Kube, cluster: Cluster) -> tuple[list[str], list[str]]:
     unchecked = []
     for claim in kube.all("persistentvolumeclaims"):
         name = name_of(claim)
-        if cluster.annotations.get(removal.checked_annotation(name)) == Meta(claim).uid:
+        if removed_gtids(cluster, Meta(claim)) is not None:
             checked.append(name)
         elif is_claim_of(claim, cluster.name):
             unchecked.append(name)
@@ -364,7 +365,7 @@ def apply_action(cluster: ClusterHandle, action: Action, timeout: float, stall_s
             goal = f"{cluster}: {action.count} Routers ready"
             wait(lambda snapshot: _routers_unmet(snapshot, action.count), goal)
         case "add-server":
-            cluster.kube.annotate(CLUSTERS, cluster.name, {removal.checked_annotation(action.pod): None})
+            write_removal(cluster, action.pod, None)
             cluster.patch(growth_patch(cluster.read(), action.count))
             _complete_server(cluster, action, wait)
         case "configure-server":
@@ -377,11 +378,7 @@ def apply_action(cluster: ClusterHandle, action: Action, timeout: float, stall_s
             wait(lambda snapshot: _removal_unmet(snapshot, action.pod, action.count), goal)
             cluster.kube.annotate(CLUSTERS, cluster.name, {unconfigured_annotation(action.pod): None})
         case "delete-claim":
-            try:
-                cluster.kube.delete("persistentvolumeclaims", action.pod)
-            except NotFound:
-                log("claim-not-found", claim=action.pod)
-            cluster.kube.annotate(CLUSTERS, cluster.name, {removal.checked_annotation(action.pod): None})
+            removal.delete_claim(cluster, action.pod)
             # Deletion is asynchronous. The claim remains until the pod that uses it has been deleted.
             goal = f"{cluster}: claim {action.pod} deleted"
             wait_until(cluster, lambda _: _claim_unmet(cluster.kube, action.pod), what=goal, deadline=deadline)

@@ -2,6 +2,8 @@
 
 from steps.clients.kube.pods import address_of, is_ready, name_of
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials, query, session
+from steps.cluster.destruction.gate import drop_if_empty
+from steps.cluster.destruction.work_tables import SCHEMA, drop_work_tables
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import StepError, TimedOut
@@ -10,13 +12,13 @@ from steps.core.polling import now, poll_until
 
 LOOK_SECONDS = 0.2
 ROUTER_SECONDS = 5.0
-TABLE = "tiphys.router_writes"
+_NAME = "router_writes"
+TABLE = f"{SCHEMA}.{_NAME}"
 CREATE = (
     "CREATE SCHEMA IF NOT EXISTS tiphys",
     f"CREATE TABLE IF NOT EXISTS {TABLE} (id VARCHAR(190) CHARACTER SET ascii NOT NULL PRIMARY KEY)"
     " COMMENT 'Writes of set-topology; safe to drop'",
 )
-LEFT_SQL = "SELECT 1 FROM information_schema.tables WHERE table_schema = 'tiphys' LIMIT 1"
 
 
 def write_through(cluster: ClusterHandle, topology: Topology, workflow: str, seconds: float) -> dict[str, str]:
@@ -41,7 +43,7 @@ def write_through(cluster: ClusterHandle, topology: Topology, workflow: str, sec
     with first.session(cluster.credentials) as connection:
         # Clear the rows of an earlier attempt by dropping the table.
         # DELETE would be unsafe, because it stops the replication applier on a member that lacks one of the rows.
-        query(connection, f"DROP TABLE IF EXISTS {TABLE}")
+        drop_work_tables(connection, _NAME)
         for statement in CREATE:
             query(connection, statement)
         try:
@@ -56,9 +58,8 @@ def write_through(cluster: ClusterHandle, topology: Topology, workflow: str, sec
                 if member.is_online and member.address:
                     _wait_for_rows(member, cluster.credentials, len(routers), deadline)
         finally:
-            query(connection, f"DROP TABLE IF EXISTS {TABLE}")
-            if not query(connection, LEFT_SQL):
-                query(connection, "DROP SCHEMA IF EXISTS tiphys")
+            drop_work_tables(connection, _NAME)
+            drop_if_empty(connection, SCHEMA)
     return writers
 
 

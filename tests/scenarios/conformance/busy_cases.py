@@ -33,11 +33,12 @@ WITHOUT_MYSQL = {
     "dispatch-failure",
     "mirror-backups",
     "notify-test",
+    "postpone-expiry",
     "prune-backups",
     "start-for-clusters",
     "start-game-days",
 }
-"""The runbooks that only start other runs, send messages or change the bucket."""
+"""The runbooks that only start other runs, send messages, or change the bucket or an annotation."""
 WITH_TWO_SITES = {"create-standby", "demote-cluster", "follow-archive", "promote-standby"}
 """The runbooks that tests/scenarios/standby runs beside the application."""
 LEAVE_NO_CLUSTER = {"delete-cluster"}

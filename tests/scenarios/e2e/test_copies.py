@@ -3,6 +3,7 @@
 import json
 import re
 import secrets
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -11,8 +12,11 @@ import yaml
 from steps.backups.catalog.listing import finished_backups
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import WORKFLOW_LABEL, template_of
+from steps.clients.mysql.connection import ROUTER_RW_PORT, session
+from steps.cluster.destruction import deletion_record
 from steps.cluster.model.client import CLUSTER_LABEL
-from steps.cluster.model.policy.expiry import DELETING, EXPIRES
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.policy.expiry import EXPIRES
 from tests.help import PROJECT
 from tests.help.local.apiserver import object_of
 from tests.help.scenarios.platform_run import UNSYNCED, wait_for
@@ -195,16 +199,24 @@ def test_deletion_waits_for_the_applications_and_keeps_a_backup(platform, bucket
     platform.kube.label("innodbclusters", source.name, {"tiphys.dev/environment": "test"})
     lookalike = object_of("Secret", f"{source.name}-shop-db", stringData={"owner": "someone else"})
     platform.kube.create("secrets", lookalike)
-    event = "CREATE EVENT shop.busy ON SCHEDULE EVERY 1 SECOND DO UPDATE shop.orders SET total = total + 1 LIMIT 1"
-    source.everywhere(event)
-    refused = platform.run("delete-cluster", RUN_SECONDS, cluster=source.name, dry_run=False)
+    login = platform.kube.secret(
+        platform.succeeds("create-database", cluster=source.name, database="app").outputs["secret"]
+    )
+    application = replace(
+        root_credentials(platform.kube, platform.kube.cluster(source.name)),
+        user=login["user"],
+        password=login["password"],
+    )
+    with session(platform.kube.service_address(source.name), ROUTER_RW_PORT, application):
+        refused = platform.run("delete-cluster", RUN_SECONDS, cluster=source.name, dry_run=False)
     assert refused.phase == "Failed" and "accept=applications" in platform.logs(refused), platform.logs(refused)
-    source.everywhere("DROP EVENT shop.busy")
 
     plan = platform.succeeds("delete-cluster", cluster=source.name)
     assert platform.kube.find_cluster(source.name) and "take a last backup" in plan.outputs["summary"]
     run = platform.submit(plan.next[0]["runbook"], **plan.next[0]["parameters"])
-    wait_for(lambda: platform.kube.all("persistentvolumeclaims", DELETING), "the deletion to begin", RUN_SECONDS)
+    wait_for(
+        lambda: platform.kube.all("persistentvolumeclaims", deletion_record.LABEL), "the deletion to begin", RUN_SECONDS
+    )
     for pod in platform.kube.all("pods", f"{WORKFLOW_LABEL}={run}", "status.phase=Running"):
         platform.kube.delete("pods", name_of(pod))
     done = platform.ended(run, RUN_SECONDS)

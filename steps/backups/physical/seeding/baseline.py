@@ -21,6 +21,8 @@ from steps.backups.dump_format.server_schema import Selection, read_accounts, re
 from steps.backups.dump_format.source_settings import SourceSettings
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.destruction.gate import Schemas, destroy
+from steps.cluster.destruction.work_tables import IN_OWN_SCHEMA
 from steps.cluster.state.restores.state import SCHEMA
 from steps.core.errors import StepError
 
@@ -50,7 +52,7 @@ def save_baseline(connection: Connection, manifest: Manifest, gtids: GtidSet, ad
 
     The `tiphys` schema that came with the clone is dropped, because it describes runs on the source cluster.
     """
-    query(connection, f"DROP SCHEMA IF EXISTS {SCHEMA}")
+    destroy(Schemas(connection, [SCHEMA]), IN_OWN_SCHEMA)
     query(connection, f"CREATE SCHEMA {SCHEMA} CHARACTER SET utf8mb4")
     query(connection, f"CREATE TABLE {TABLE} (id INT PRIMARY KEY, item LONGTEXT NOT NULL)")
     head = ["backup", manifest.name, manifest.server_version, str(gtids), manifest.settings.to_json()]

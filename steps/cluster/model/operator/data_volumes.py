@@ -3,6 +3,7 @@
 import re
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.quantities import amount
 from steps.cluster.model.client import CLUSTER_LABEL
@@ -13,6 +14,8 @@ from steps.core.documents import lookup
 DATA_DIRECTORY = "/var/lib/mysql"
 _SPEC_FIELD = "datadirVolumeClaimTemplate"
 _OPERATOR_DEFAULT = "2Gi"
+
+_IN_USE = "kubernetes.io/pvc-protection"
 
 
 def requested_size(claim_spec: Object) -> str:
@@ -76,3 +79,10 @@ def grown_size(cluster: Cluster, claims: list[Object]) -> str:
             sizes.append(min(requested, capacity, key=amount))
     largest = max(sizes, key=amount, default="")
     return largest if amount(largest) > amount(size_in_spec(cluster) or _OPERATOR_DEFAULT) else ""
+
+
+def why_not_gone(claim: Meta) -> str:
+    """Describe a claim that is deleted, but still exists."""
+    if others := [name for name in claim.finalizers if name != _IN_USE]:
+        return f"the finalizer {', '.join(others)} holds PVC {claim.name}"
+    return f"a pod still uses PVC {claim.name}"

@@ -8,6 +8,7 @@ from steps.cluster.model.policy.production import is_production
 from steps.cluster.model.resource import Cluster
 from steps.core.declare import option
 from steps.core.errors import BadParameters, Refused
+from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.parameters.spelling import duration_seconds
 from steps.core.timestamps import parse_time
@@ -15,9 +16,6 @@ from steps.core.timestamps import parse_time
 TEMPORARY = "tiphys.dev/temporary"
 """Annotation with the cluster's own UID. A copy of the annotations therefore makes no other cluster temporary."""
 EXPIRES = "tiphys.dev/expires"
-DELETING = "tiphys.dev/deleting"
-"""Label on the claims of a cluster that `delete-cluster` has deleted. Its value is one of the following two."""
-WAS_TEMPORARY, WAS_PERMANENT = "temporary", "permanent"
 EXPIRY_TRIGGER = "expiry"
 """The trigger of the runs of `delete-cluster` that `reap` starts."""
 
@@ -63,5 +61,16 @@ def check_ttl(kube: Kube, cluster: Cluster, ttl: str, *, is_new: bool) -> None:
 def set_expiry(kube: Kube, cluster: Cluster, ttl: str) -> str:
     """Make a cluster temporary, or postpone its deletion. Return a sentence with the time."""
     end = end_of(ttl, expiry_of(cluster)).isoformat()
-    kube.annotate(CLUSTERS, cluster.name, {TEMPORARY: cluster.uid, EXPIRES: end})
+    # With the UID, the patch fails if the name has passed to another cluster.
+    annotations = {TEMPORARY: cluster.uid, EXPIRES: end}
+    changed = kube.patch_cluster(cluster.name, {"metadata": {"uid": cluster.uid, "annotations": annotations}})
+    if changed.is_being_deleted:
+        raise Refused(f"{cluster.name} is already being deleted, so its expiry cannot be postponed.")
     return f"It will be deleted without a backup after {end}."
+
+
+def end_expiry_of_production(kube: Kube, cluster: Cluster) -> None:
+    """Make a production or protected cluster permanent for good. It must have its declared labels."""
+    if TEMPORARY in cluster.annotations and is_production(cluster.labels):
+        kube.annotate(CLUSTERS, cluster.name, {TEMPORARY: None, EXPIRES: None})
+        log("expiry-ended", cluster=cluster.name)

@@ -8,9 +8,10 @@ from collections.abc import Iterator, Sequence
 from steps.clients.kube.metadata import Meta
 from steps.cluster.model.client import Kube
 from steps.cluster.model.operator import names
+from steps.cluster.model.operator.data_volumes import why_not_gone
 from steps.cluster.model.operator.foreign_workloads import workload_names
 from steps.cluster.model.resource import KIND, Cluster
-from steps.cluster.model.spec.innodbcluster import pod_name, secret_name
+from steps.cluster.model.spec.innodbcluster import claim_name, pod_name, secret_name
 from steps.core.advice import manual
 from steps.core.documents import lookup
 from steps.core.errors import Refused, Temporary
@@ -25,23 +26,36 @@ def require_free_names(kube: Kube, resource: Cluster) -> None:
     """Check that the operator can create all objects of a planned cluster.
 
     Raises:
-        Refused: Another workload or cluster has one of the names.
+        Refused: Another workload or cluster has one of the names, or a deleted claim does not disappear.
         Temporary: An object of a deleted cluster is still there.
         Forbidden: The step may not read one of the kinds.
     """
     leaving: list[str] = []
+    held: list[Meta] = []
     for _ in poll(_COLLECTION_SECONDS, interval=1):
         taken, leaving = _read_conflicts(kube, resource)
         if taken:
             reason = f"{resource.name} needs names that are taken in namespace {kube.namespace}: {', '.join(taken)}"
             action = "Choose another name for the cluster, and start the run again."
             raise Refused.because([f"{reason}. Choose another name"], advice=[manual(action, sentence(reason))])
-        if not leaving:
+        held = _deleted_claims(kube, resource)
+        if not (leaving or held):
             return
+    if held:
+        reasons = [f"{resource.name} needs the name of a deleted claim, but {why_not_gone(claim)}" for claim in held]
+        action = "Start the run again when the claims are gone, or choose another name for the cluster."
+        raise Refused.because(reasons, advice=[manual(action, sentence(reasons[0]))])
     raise Temporary(
         f"{resource.name} needs the names of objects that are being deleted: {join_names(leaving)}. Nothing was "
         "created. Start the run again when they are gone."
     )
+
+
+def _deleted_claims(kube: Kube, resource: Cluster) -> list[Meta]:
+    """Return the claims with which the servers could not start, because they are being deleted."""
+    needed = {claim_name(resource.name, ordinal) for ordinal in range(resource.server_count)}
+    claims = map(Meta, kube.all("persistentvolumeclaims"))
+    return [claim for claim in claims if claim.name in needed and claim.is_being_deleted]
 
 
 def _read_conflicts(kube: Kube, resource: Cluster) -> tuple[list[str], list[str]]:

@@ -4,14 +4,29 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from steps.backups.scratch import cluster as scratch
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
+from steps.cluster.destruction.deletion_record import DeletionRecord, read_record, write_record
+from steps.cluster.locks.journal import JOURNAL_CONFIGMAP
 from steps.cluster.model.client import CLUSTER_LABEL
-from steps.cluster.model.policy.expiry import DELETING, EXPIRES, TEMPORARY, check_ttl, expiry_of, set_expiry
+from steps.cluster.model.handle import ClusterHandle
+from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.model.policy.expiry import (
+    EXPIRES,
+    TEMPORARY,
+    check_ttl,
+    end_expiry_of_production,
+    expiry_of,
+    set_expiry,
+)
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
-from steps.core.errors import BadParameters, Refused
+from steps.cluster.model.spec.taken_names import require_free_names
+from steps.core.errors import BadParameters, Incomplete, Refused
 from steps.runbooks.delete_cluster.step import delete_cluster
 from steps.runbooks.reap.expired_clusters import due_deletions
+from steps.runbooks.reap.outdated_records import withdraw_deletions
 from tests.help.local.apiserver import object_of
 
 CLAIMS = "persistentvolumeclaims"
@@ -22,6 +37,7 @@ SPEC = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": 
 @pytest.fixture
 def kube(own_api):
     with own_api.connect() as client:
+        client.create("configmaps", object_of("ConfigMap", JOURNAL_CONFIGMAP))
         yield client
 
 
@@ -80,25 +96,87 @@ def test_refusals_delete_nothing(kube):
     kube.delete("innodbclusters", "copy")
     with pytest.raises(Refused, match="deleted without this runbook"):
         delete(kube)
-    assert names(kube) == before - {"copy"} and not due_deletions(kube, [], LATER)
+    assert names(kube) == before - {"copy"}
 
 
-@pytest.mark.parametrize("kind", ["temporary", "permanent"])
-def test_only_a_person_finishes_the_deletion_of_a_permanent_cluster(kube, kind):
-    add_claim(kube, "datadir-copy-0", "copy", **{DELETING: kind})
-    assert list(due_deletions(kube, [], LATER)) == ["copy"] * (kind == "temporary")
-    if kind == "permanent":
-        with pytest.raises(Refused, match="created with ttl"):
-            delete(kube, "webhook")
-    delete(kube, "expiry" if kind == "temporary" else "submit")
+def record_deletion(kube, **record):
+    add_claim(kube, "datadir-copy-0", "copy")
+    write_record(kube, list(map(Meta, kube.all(CLAIMS))), DeletionRecord(uid="earlier", **record))
+
+
+def declare_production(kube):
+    entry = "labels: {tiphys.dev/environment: production}"
+    kube.create("configmaps", object_of("ConfigMap", "tiphys-clusters", data={"copy": entry}))
+
+
+def test_loss_that_an_earlier_run_was_told_to_accept_must_be_accepted_again(kube):
+    record_deletion(kube, was_temporary=False)
+    with pytest.raises(Refused, match="created with ttl"):
+        delete(kube, "webhook")
+    with pytest.raises(Refused, match="needs make-backup=false"):
+        delete(kube, make_backup=None)
+    assert kube.all(CLAIMS)
+    delete(kube)
     assert not kube.all(CLAIMS)
+
+
+def test_deletion_of_a_temporary_cluster_is_finished_unless_it_is_declared_as_production(kube):
+    record_deletion(kube, was_temporary=True)
+    declare_production(kube)
+    with pytest.raises(Refused, match="tiphys.dev/environment=production"):
+        delete(kube, "webhook", make_backup=None)
+    kube.delete("configmaps", "tiphys-clusters")
+    delete(kube, "webhook", make_backup=None)
+    assert not kube.all(CLAIMS)
+
+
+def test_label_of_release_0_10_proves_nothing(kube):
+    add_claim(kube, "datadir-copy-0", "copy", **{"tiphys.dev/deleting": "temporary"})
+    with pytest.raises(Refused, match="deleted without this runbook"):
+        delete(kube, "expiry")
+    assert kube.all(CLAIMS)
+
+
+def test_record_ends_when_a_sync_creates_the_cluster_again(kube):
+    record_deletion(kube, was_temporary=True)
+    withdraw_deletions(kube)
+    assert read_record(ClusterHandle(kube, "copy"))
+    kube.create("innodbclusters", new_cluster("copy", ClusterRequest(1, 0)))
+    withdraw_deletions(kube)
+    assert read_record(ClusterHandle(kube, "copy")) is None
+
+
+def test_declared_production_ends_the_expiry_for_good(kube):
+    cluster = add_cluster(kube, ttl="1h")
+    declare_production(kube)
+    end_expiry_of_production(kube, with_declared(kube, cluster))
+    kube.delete("configmaps", "tiphys-clusters")
+    assert not due_deletions(kube.clusters(), LATER)
+
+
+def test_finalizer_of_another_tool_is_named(kube, fast_clock):
+    add_cluster(kube)
+    kube.patch(CLAIMS, "datadir-copy-0", {"metadata": {"finalizers": ["example.com/snapshot"]}})
+    cause = "the finalizer example.com/snapshot holds PVC datadir-copy-0"
+    with pytest.raises(Incomplete, match=cause):
+        delete(kube)
+    with pytest.raises(Refused, match=cause):
+        require_free_names(kube, new_cluster("copy", ClusterRequest(1, 0)))
+
+
+def test_volume_with_the_name_of_a_scratch_cluster_is_not_deleted(kube):
+    name = scratch.scratch_name("shop", "run")
+    add_claim(kube, f"datadir-{name}-0", name)
+    with pytest.raises(Refused, match="nothing records"):
+        scratch.remove(kube, name, "run")
+    assert kube.all(CLAIMS)
 
 
 def test_only_a_cluster_that_was_created_with_a_ttl_expires(kube):
     temporary, permanent = add_cluster(kube, ttl="1h"), add_cluster(kube, "db")
     production = add_cluster(kube, "shop", ttl="1h", environment="production")
     kube.annotate("innodbclusters", "db", {key: temporary.annotations[key] for key in (TEMPORARY, EXPIRES)})
-    assert list(due_deletions(kube, kube.clusters(), LATER)) == ["copy"]
+    assert list(map(name_of, due_deletions(kube.clusters(), LATER))) == ["copy"]
     assert "has not expired" in delete(kube, "expiry")
     with pytest.raises(Refused, match="only a new cluster"):
         check_ttl(kube, permanent, "1h", is_new=False)

@@ -7,9 +7,13 @@ from unittest.mock import Mock
 import pytest
 
 from steps.clients.kube.errors import NotFound
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_terminating
 from steps.clients.mysql import held_gtids
 from steps.clients.mysql.connection import query
+from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.destruction.proofs import AcceptedLoss
+from steps.cluster.destruction.removal_record import RemovalRecord, removed_gtids, write_removal
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.waiting_rollback import waiting
 from steps.cluster.model.client import CLUSTER_LABEL, Kube
@@ -27,6 +31,7 @@ from steps.runbooks.rebuild_member import survey, volume
 from steps.runbooks.rebuild_member.clone import Clone
 from steps.runbooks.rebuild_member.step import rebuild_member, rebuild_preflight
 from steps.runbooks.scale_cluster import step as scale_step
+from steps.runbooks.scale_cluster.removal import delete_claim
 from tests.help.backups.binlogs import sql
 from tests.help.cluster.approval import approve
 from tests.help.cluster.group_cluster import READY, make_cluster
@@ -188,7 +193,7 @@ def test_step_that_was_killed_before_a_deletion_resumes(kube, monkeypatch, resou
 def test_retry_after_the_lock_was_released_verifies_and_keeps_the_new_volume(kube, group):
     plan = preflight()
     replace_volume(kube)
-    volume.delete(ClusterHandle(kube, "demo"), POD, plan.claim_uid)
+    volume.delete(ClusterHandle(kube, "demo"), POD, plan.claim_uid, AcceptedLoss({"yes": "all"}, ["yes"]))
     sql(group[0], "SET GLOBAL partial_revokes = ON")
     try:
         outputs = rebuild(plan, seconds=120)
@@ -478,7 +483,29 @@ def test_scaling_down_waits_for_a_member_that_is_behind(kube, group, applied):
     assert applied == []
     scale_down()
     assert applied == [f"remove-server {POD}", f"delete-claim {CLAIM}"]
-    assert removal_record(kube) == volume.find_claim(kube, POD)["metadata"]["uid"]
+    assert volume.find_claim(kube, POD)["metadata"]["uid"] in removal_record(kube)
+
+
+@pytest.mark.variation
+def test_claim_of_a_removed_server_stays_unless_the_group_still_has_its_transactions(kube, group, applied):
+    cluster = ClusterHandle(kube, "demo")
+    scale_down(delete_claims=False)
+    with pytest.raises(Refused, match="added its server to demo again"):
+        delete_claim(cluster, CLAIM)
+    cluster.patch({"spec": {"instances": 2}})
+    claim = Meta(volume.find_claim(kube, POD))
+    held = removed_gtids(cluster.read(), claim)
+    lost = GtidSet.parse("cccccccc-cccc-cccc-cccc-cccccccccccd:1")
+    write_removal(cluster, POD, RemovalRecord(claim.uid, held | lost))
+    with pytest.raises(Refused, match="that the group lacks"):
+        delete_claim(cluster, CLAIM)
+    kube.annotate("innodbclusters", "demo", {"tiphys.dev/removed-2": claim.uid})  # The record of release 0.10.0.
+    with pytest.raises(Refused, match="never compared"):
+        delete_claim(cluster, CLAIM)
+    assert deleted(kube) == []
+    write_removal(cluster, POD, RemovalRecord(claim.uid, held))
+    delete_claim(cluster, CLAIM)
+    assert deleted(kube) == [CLAIM]
 
 
 @pytest.mark.variation

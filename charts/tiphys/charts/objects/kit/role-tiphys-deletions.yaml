@@ -23,6 +23,12 @@ rules:
       - patch
       - delete
   - apiGroups:
+      - ''
+    resources:
+      - secrets
+    verbs:
+      - list
+  - apiGroups:
       - apps
     resources:
       - statefulsets

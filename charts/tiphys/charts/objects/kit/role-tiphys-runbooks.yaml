@@ -109,6 +109,7 @@ rules:
       - persistentvolumeclaims
     verbs:
       - list
+      - patch
       - delete
   - apiGroups:
       - ''

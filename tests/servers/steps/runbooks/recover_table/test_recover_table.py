@@ -460,7 +460,7 @@ def test_child_key_that_does_not_fit_refuses_the_swap(shop, copy):
         ("^RENAME TABLE.*_pending", False),
         ("^ALTER TABLE `app`.`items` DROP FOREIGN KEY", True),
         ("^ALTER TABLE `app`.`items` ADD CONSTRAINT", True),
-        ("^DROP DATABASE", True),
+        ("^DROP SCHEMA", True),
     ],
 )
 def test_killed_swap_is_resumed_by_a_retry_or_settled_by_the_cleanup(

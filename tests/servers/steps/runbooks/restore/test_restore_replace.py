@@ -18,6 +18,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.restoring import load as load_run
 from steps.backups.swap import displaced_tables
 from steps.clients.mysql.connection import query, session
+from steps.cluster.destruction import gate
 from steps.cluster.state.restores.scope import Scope, read_existing_objects
 from steps.cluster.state.restores.state import ROLLED_BACK
 from steps.core.errors import BadParameters, Refused, StepError
@@ -252,12 +253,13 @@ def test_restore_killed_during_rollback_resumes_the_rollback(
     rollback = displaced_tables.rollback
     died = []
 
-    def killed_rollback(target: Target, work: Any) -> None:
+    def killed_rollback(target: Target, work: Any, plan: Any) -> None:
         with monkeypatch.context() as patch:
             die_at(patch, displaced_tables, after)
             patch.setattr(load_objects, "query", displaced_tables.query)
+            patch.setattr(gate, "query", displaced_tables.query)
             try:
-                rollback(target, work)
+                rollback(target, work, plan)
             except Killed:
                 died.append(after)
                 raise
