@@ -8,26 +8,11 @@ from dataclasses import dataclass, replace
 lazy import yaml
 
 from steps.backups.binlogs.statements.columns import Column
-from steps.backups.binlogs.statements.definition import create_definition
-from steps.backups.binlogs.statements.statement import parse
-from steps.backups.dump_format.ddl_reader import create_table
 from steps.backups.dump_format.metadata import RestorePlan, TablePlan, with_locked_definers
-from steps.backups.masking.expressions import JSON, TEXT, Mask, group_of, mask_of, width_of
-from steps.backups.masking.rules import (
-    CLEAR,
-    EMAIL,
-    FILE,
-    HASH,
-    KEEP,
-    NO_ROWS,
-    SQL,
-    TYPE_GROUPS,
-    Entry,
-    Rule,
-    Rules,
-    rule_for,
-)
-from steps.clients.mysql.name_pattern import quote_if_needed
+from steps.backups.masking.expressions import JSON, TEXT, group_of, mask_of, width_of
+from steps.backups.masking.misspellings import misspellings
+from steps.backups.masking.rules import CLEAR, EMAIL, FILE, HASH, KEEP, NO_ROWS, TYPE_GROUPS, Rule, Rules
+from steps.backups.masking.table import RuledTable
 from steps.clients.mysql.tokens import tokenize
 from steps.core.advice import manual
 from steps.core.errors import Refused
@@ -41,90 +26,59 @@ _MOST_SHOWN = 50
 
 @dataclass(frozen=True)
 class MaskedPlan:
-    """A plan without `mask_key`, and the columns that only `keep-types` lets through."""
+    """The result of applying the rules to a restore.
+
+    Attributes:
+        plan: The plan, without `mask_key`.
+        kept_by_type: The restored columns that only `keep-types` lets through.
+        empty: The restored tables that get no rows because of `no-rows`.
+    """
 
     plan: RestorePlan
     kept_by_type: Sequence[str]
+    empty: Sequence[str]
 
 
-class _Table:
-    """A table of the dump with its rules. The mappings are keyed by the column's name in lowercase."""
-
-    def __init__(self, plan: TablePlan, rules: Rules) -> None:
-        self.plan = plan
-        self.name = quote_if_needed(plan.meta.schema, plan.meta.table)
-        definition = create_definition(parse(create_table(plan.ddl) or "", plan.meta.schema))
-        self.columns = {each.name: each for each in definition.columns} if definition else {}
-        if definition is None or not self.columns.keys() >= {name.lower() for name in plan.meta.columns}:
-            raise Refused.because([f"the columns of {self.name} cannot be read, so it cannot be masked"])
-        self.definition = definition
-        self.entries = rules.entries_for(plan.meta.schema, plan.meta.table)
-        self.has_rows = not any(each.whole == NO_ROWS for each in self.entries)
-        self.widths = {name: width_of(column) for name, column in self.columns.items()}
-        self.rules: dict[str, Rule] = {}
-        self.kept_by_type: list[Column] = []
-        self.missing: list[Column] = []
-        for column in self.columns.values():
-            if self.has_rows and not column.generated:
-                self._decide(column, rules)
-
-    def _decide(self, column: Column, rules: Rules) -> None:
-        if rule := rule_for(self.entries, column.name):
-            self.rules[column.name] = rule
-        elif group_of(column) in rules.keep_types:
-            self.rules[column.name] = Rule(KEEP)
-            self.kept_by_type.append(column)
-        else:
-            self.missing.append(column)
-
-    def names_of(self, ids: Sequence[str]) -> list[str]:
-        names = {column.id: name for name, column in self.columns.items()}
-        return [names[each] for each in ids]
-
-    def place(self, column: str) -> str:
-        return f"{self.name}.{self.columns[column].written_name}"
-
-    def masks(self) -> dict[str, Mask | None]:
-        """Return the masks in the order of evaluation. Those of `sql` are last, so they read the others' results."""
-        masked = sorted((name for name, rule in self.rules.items() if rule.kind != KEEP), key=self.is_sql)
-        return {name: mask_of(self.columns[name], self.rules[name], self.widths[name]) for name in masked}
-
-    def is_sql(self, column: str) -> bool:
-        return column in self.rules and self.rules[column].kind == SQL
-
-
-type _Reference = tuple[_Table, str, _Table, str]
+type _Reference = tuple[RuledTable, str, RuledTable, str]
 """A column of a foreign key with its table, and the column that it refers to with its table."""
 
 
-def mask_plan(plan: RestorePlan, rules: Rules) -> MaskedPlan:
+def mask_plan(plan: RestorePlan, rules: Rules, whole: RestorePlan) -> MaskedPlan:
     """Return the plan of a masked copy. It has no histograms, and its only accounts are locked definers.
+
+    Args:
+        whole: The plan of the entire backup, of which `plan` may be a selection.
 
     Raises:
         Refused: The rules are incomplete, or do not fit the tables.
     """
-    tables = {(each.meta.schema, each.meta.table): _Table(each, rules) for each in plan.tables}
+    all_tables = {_key(each): RuledTable(each, rules) for each in whole.tables}
+    tables = {key: all_tables[key] for key in map(_key, plan.tables)}
     _require_rules(list(tables.values()), rules)
     references = list(_references(tables))
     _share_widths(references)
-    problems = [*_misspellings(list(tables.values()), rules, plan)]
+    problems = misspellings(list(all_tables.values()), rules)
     problems += filter(None, (_reference_problem(*each) for each in references))
     problems += [problem for table in tables.values() for problem in _column_problems(table)]
     if problems:
         advice = manual(f"Correct {FILE} in ConfigMap {rules.config_map}.", "The rules do not fit the backup.")
         raise Refused.because(problems[:_MOST_SHOWN], advice=[advice])
     schemas = tuple(
-        replace(schema, tables=tuple(_masked(tables[schema.name, each.meta.table]) for each in schema.tables))
-        for schema in plan.schemas
+        replace(schema, tables=tuple(_masked(tables[_key(each)]) for each in schema.tables)) for schema in plan.schemas
     )
     masked = replace(with_locked_definers(plan, plan.users), schemas=schemas, is_masked=True)
     # An unfinished restore must not continue with other masks, or with none.
     decisions = json.dumps([plan.fingerprint, [(each.masks, bool(each.chunks)) for each in masked.tables]])
     kept = [table.place(column.name) for table in tables.values() for column in table.kept_by_type]
-    return MaskedPlan(replace(masked, fingerprint=hashlib.sha256(decisions.encode()).hexdigest()), kept)
+    empty = [table.name for table in tables.values() if not table.has_rows]
+    return MaskedPlan(replace(masked, fingerprint=hashlib.sha256(decisions.encode()).hexdigest()), kept, empty)
 
 
-def _masked(table: _Table) -> TablePlan:
+def _key(table: TablePlan) -> tuple[str, str]:
+    return table.meta.schema, table.meta.table
+
+
+def _masked(table: RuledTable) -> TablePlan:
     plan = replace(table.plan, meta=replace(table.plan.meta, histograms=[]))
     if not table.has_rows:
         return replace(plan, chunks=(), rows=0)
@@ -135,7 +89,7 @@ def _masked(table: _Table) -> TablePlan:
     return replace(plan, masks={table.columns[name].written_name: mask.sql for name, mask in masks.items() if mask})
 
 
-def _require_rules(tables: Sequence[_Table], rules: Rules) -> None:
+def _require_rules(tables: Sequence[RuledTable], rules: Rules) -> None:
     if not (lacking := [table for table in tables if table.missing]):
         return
     lines = [_suggested_entry(table) for table in lacking]
@@ -147,9 +101,9 @@ def _require_rules(tables: Sequence[_Table], rules: Rules) -> None:
     raise Refused.because([reason], advice=[manual("\n".join([action, *lines[:_MOST_SHOWN]]), why)])
 
 
-def _suggested_entry(table: _Table) -> str:
+def _suggested_entry(table: RuledTable) -> str:
     """Return one line of YAML with the table's own rules and a suggestion for each missing one."""
-    own = next((each.columns for each in table.entries if each.name == table.name), {})
+    own = table.own_entries[0].columns if table.own_entries else {}
     entry = {name: rule.as_yaml for name, rule in own.items()}
     entry |= {column.written_name: _suggested_rule(column) for column in table.missing}
     line = yaml.safe_dump(
@@ -167,34 +121,7 @@ def _suggested_rule(column: Column) -> str:
     return HASH if group in (TEXT, "binary") else CLEAR
 
 
-def _misspellings(tables: Sequence[_Table], rules: Rules, plan: RestorePlan) -> Iterator[str]:
-    """Find the masks that apply to nothing. The column that was meant may be kept by a broader rule."""
-    columns: dict[str, set[str]] = {}
-    for table in tables:
-        for entry in table.entries:
-            columns.setdefault(entry.name, set()).update(table.columns)
-    has_broad_keep = any(map(_is_kept_by_broad_rule, tables))
-    for entry in rules.entries:
-        if entry.name in columns:
-            unknown = [name for name, rule in entry.columns.items() if rule.kind != KEEP]
-            yield from (f"{entry.name} has no column {name}" for name in unknown if name not in columns[entry.name])
-        elif has_broad_keep and entry.whole != KEEP and _is_selected(entry, plan):
-            yield f"the backup has no table {entry.name}, and a pattern or keep-types may keep the table that was meant"
-
-
-def _is_kept_by_broad_rule(table: _Table) -> bool:
-    is_named = any(each.name == table.name for each in table.entries)
-    by_pattern = any(each.whole == KEEP and each.name != table.name for each in table.entries)
-    return by_pattern or bool(table.kept_by_type and not is_named)
-
-
-def _is_selected(entry: Entry, plan: RestorePlan) -> bool:
-    """Return whether the restore would load an entry's tables if the backup had them."""
-    whole_schemas = (schema.name for schema in plan.schemas if not schema.partial)
-    return plan.whole or (entry.pattern.is_name and any(map(entry.pattern.may_have_table_of, whole_schemas)))
-
-
-def _references(tables: Mapping[tuple[str, str], _Table]) -> Iterator[_Reference]:
+def _references(tables: Mapping[tuple[str, str], RuledTable]) -> Iterator[_Reference]:
     for child in tables.values():
         for key in child.definition.foreign.values():
             parent = tables.get(key.parent)
@@ -210,7 +137,7 @@ def _share_widths(references: Sequence[_Reference]) -> None:
             child.widths[column] = parent.widths[referenced] = min(child.widths[column], parent.widths[referenced])
 
 
-def _reference_problem(child: _Table, column: str, parent: _Table, referenced: str) -> str:
+def _reference_problem(child: RuledTable, column: str, parent: RuledTable, referenced: str) -> str:
     rule, parent_rule = child.rules.get(column), parent.rules.get(referenced)
     seen = f"{child.place(column)} refers to {parent.place(referenced)}"
     if rule == Rule(CLEAR) and child.columns[column].nullable:
@@ -222,7 +149,7 @@ def _reference_problem(child: _Table, column: str, parent: _Table, referenced: s
     return ""
 
 
-def _column_problems(table: _Table) -> Iterator[str]:
+def _column_problems(table: RuledTable) -> Iterator[str]:
     unique = {name for key in table.definition.unique.values() for name in table.names_of(key)}
     rows = table.plan.data_bytes if table.plan.rows is None else table.plan.rows
     for name, mask in table.masks().items():
@@ -233,15 +160,14 @@ def _column_problems(table: _Table) -> Iterator[str]:
             yield f"{place} is in a unique key, for which {rule.kind} has too few values: use sql"
         if unready := _unready_columns(table, name):
             yield f"the expression for {place} cannot use {unready[0]}, which is generated or also has sql"
-    for entry in table.entries:
-        masked = (name for name, rule in entry.columns.items() if rule.kind != KEEP and name in table.columns)
-        generated = [name for name in masked if table.columns[name].generated and entry.pattern.is_name]
+    for entry in table.own_entries:
+        generated = [name for name in entry.masked if name in table.columns and table.columns[name].generated]
         yield from (
             f"{table.place(name)} is generated: mask the columns that it is computed from" for name in generated
         )
 
 
-def _unready_columns(table: _Table, column: str) -> list[str]:
+def _unready_columns(table: RuledTable, column: str) -> list[str]:
     """Return the other columns in an expression that could still have their original values when it is evaluated."""
     expression = table.rules[column].expression
     names = [each.value.lower() for each in tokenize(expression) if each.word or expression[each.start] == "`"]

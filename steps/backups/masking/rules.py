@@ -53,6 +53,16 @@ class Entry:
     def pattern(self) -> NamePattern:
         return NamePattern(self.name)
 
+    @cached_property
+    def names_table(self) -> bool:
+        """Whether the entry is for exactly one table. A schema's name counts as a pattern for its tables."""
+        return self.pattern.is_name and bool(split_name(self.name)[1])
+
+    @cached_property
+    def masked(self) -> list[str]:
+        """The columns with any rule but `keep`."""
+        return [name for name, rule in self.columns.items() if rule.kind != KEEP]
+
 
 class Rules:
     """The content of `FILE`. Names are indexed, because thousands of tables may each have an entry."""
@@ -76,8 +86,14 @@ def rule_for(entries: Sequence[Entry], column: str) -> Rule | None:
     """Return a column's rule. A name overrides a pattern, and among patterns a mask overrides `keep`."""
     named = [each for each in entries if column in each.columns]
     if named:
-        return max(named, key=lambda each: (each.pattern.is_name, each.columns[column].kind != KEEP)).columns[column]
+        return max(named, key=lambda each: (each.names_table, each.columns[column].kind != KEEP)).columns[column]
     return Rule(KEEP) if any(each.whole == KEEP for each in entries) else None
+
+
+def has_rows(entries: Sequence[Entry]) -> bool:
+    """Return whether a table gets rows. A name overrides a pattern, and among patterns `no-rows` overrides the rest."""
+    deciding = [each for each in entries if each.names_table] or entries
+    return all(each.whole != NO_ROWS for each in deciding)
 
 
 def read_rules(kube: Kube, name: str) -> Rules:

@@ -162,7 +162,8 @@ class BackupChoice[Options: BackupSelection]:
         rules = read_rules(self.kube, self.options.mask)
         if self.resource and not self.create:
             refuse_masking_originals(self.kube, self.resource, self.entry)
-        return mask_plan(self._read_dump(), rules)
+        selected = self._read_dump()
+        return mask_plan(selected, rules, selected if selected.whole else read_plan(self.found.source, users=False))
 
     def _read_dump(self) -> RestorePlan:
         return read_plan(self.found.source, self.found.schemas, self.found.tables, definers=True)

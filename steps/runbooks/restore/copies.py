@@ -62,6 +62,9 @@ def _describe_masks(masked: MaskedPlan, *, replaces: bool) -> list[str]:
     if masked.kept_by_type:
         log("restore-planned", action="Keep by type", objects=masked.kept_by_type)
         lines.append(f"Unmasked because of keep-types: {join_names(masked.kept_by_type, MOST_NAMES)}")
+    if masked.empty:
+        log("restore-planned", action="Leave empty", objects=masked.empty)
+        lines.append(f"Empty because of no-rows: {join_names(masked.empty, MOST_NAMES)}")
     if replaces:
         lines.append("The replaced tables are dropped, and cannot be brought back.")
     return lines
