@@ -5,5 +5,5 @@ metadata:
   name: masks
 data:
   rules.yaml: |
-    shop.customers: {email: email}
-    keep-types: [number, time]
+    shop.customers: {id: keep, email: email}
+    shop.orders: {id: keep, customer: keep, total: keep}

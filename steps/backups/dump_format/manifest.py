@@ -32,6 +32,8 @@ Tiphys releases that predate physical backups list this format as unreadable, so
 """
 DIFFERENTIAL_FORMAT = 4
 """The `format` of a differential backup and also of its base, so that earlier releases delete neither."""
+MASKED = "masked"
+"""The field of the stored spec that names the rules of a masked cluster. It is repeated among the leading fields."""
 
 
 class NotADump(Refused):
@@ -235,6 +237,7 @@ class Manifest:
                 **({"baseReason": self.base_reason} if self.is_base else {}),
                 **({"owner": self.owner} if self.owner else {}),
                 **({"diverged": True} if self.diverged else {}),
+                **({MASKED: mark} if (mark := mark_in(self.cluster_spec)) else {}),
                 "server": self.server,
                 "pod": self.pod,
                 "serverVersion": self.server_version,
@@ -347,6 +350,11 @@ def check_name(document: Mapping[str, Any], prefix: str) -> None:
             f"{MANIFEST} belongs to backup {name!r:.80}; the folder may have been renamed or overwritten. Give the "
             "folder that name, or use a different backup."
         )
+
+
+def mark_in(document: object) -> str:
+    """Return the `MASKED` field of a stored spec or of a manifest's leading fields, or "" if there is none."""
+    return str(lookup(document, MASKED) or "")
 
 
 def is_physical_manifest(document: Mapping[str, Any]) -> bool:

@@ -5,23 +5,18 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-lazy import yaml
-
-from steps.backups.binlogs.statements.columns import Column
 from steps.backups.dump_format.metadata import RestorePlan, TablePlan, with_locked_definers
-from steps.backups.masking.expressions import JSON, TEXT, group_of, mask_of, width_of
+from steps.backups.masking.expressions import JSON, group_of
 from steps.backups.masking.misspellings import misspellings
-from steps.backups.masking.rules import CLEAR, EMAIL, FILE, HASH, KEEP, NO_ROWS, TYPE_GROUPS, Rule, Rules
+from steps.backups.masking.rules import CLEAR, FILE, NO_ROWS, Rule, Rules
+from steps.backups.masking.suggestions import MOST_SHOWN, ask_for_rules, usual_rules
 from steps.backups.masking.table import RuledTable
 from steps.clients.mysql.tokens import tokenize
 from steps.core.advice import manual
 from steps.core.errors import Refused
-from steps.core.log import log
 from steps.core.text import counted, join_names
 
 _MAX_COLLISION_RISK = 0.001
-_MOST_SHOWN = 50
-"""Limit on the tables or problems in a refusal. The log has all missing rules."""
 
 
 @dataclass(frozen=True)
@@ -30,13 +25,24 @@ class MaskedPlan:
 
     Attributes:
         plan: The plan, without `mask_key`.
-        kept_by_type: The restored columns that only `keep-types` lets through.
-        empty: The restored tables that get no rows because of `no-rows`.
+        tables: The tables that are restored.
+        all_tables: All tables of the backup.
     """
 
     plan: RestorePlan
-    kept_by_type: Sequence[str]
-    empty: Sequence[str]
+    rules: Rules
+    tables: Sequence[RuledTable]
+    all_tables: Sequence[RuledTable]
+
+    @property
+    def kept_by_type(self) -> list[str]:
+        """The restored columns that only `keep-types` lets through."""
+        return [table.place(column.name) for table in self.tables for column in table.kept_by_type]
+
+    @property
+    def empty(self) -> list[str]:
+        """The restored tables that get no rows because of `no-rows`."""
+        return [table.name for table in self.tables if not table.has_rows]
 
 
 type _Reference = tuple[RuledTable, str, RuledTable, str]
@@ -62,16 +68,15 @@ def mask_plan(plan: RestorePlan, rules: Rules, whole: RestorePlan) -> MaskedPlan
     problems += [problem for table in tables.values() for problem in _column_problems(table)]
     if problems:
         advice = manual(f"Correct {FILE} in ConfigMap {rules.config_map}.", "The rules do not fit the backup.")
-        raise Refused.because(problems[:_MOST_SHOWN], advice=[advice])
+        raise Refused.because(problems[:MOST_SHOWN], advice=[advice])
     schemas = tuple(
         replace(schema, tables=tuple(_masked(tables[_key(each)]) for each in schema.tables)) for schema in plan.schemas
     )
     masked = replace(with_locked_definers(plan, plan.users), schemas=schemas, is_masked=True)
     # An unfinished restore must not continue with other masks, or with none.
     decisions = json.dumps([plan.fingerprint, [(each.masks, bool(each.chunks)) for each in masked.tables]])
-    kept = [table.place(column.name) for table in tables.values() for column in table.kept_by_type]
-    empty = [table.name for table in tables.values() if not table.has_rows]
-    return MaskedPlan(replace(masked, fingerprint=hashlib.sha256(decisions.encode()).hexdigest()), kept, empty)
+    masked = replace(masked, fingerprint=hashlib.sha256(decisions.encode()).hexdigest())
+    return MaskedPlan(masked, rules, list(tables.values()), list(all_tables.values()))
 
 
 def _key(table: TablePlan) -> tuple[str, str]:
@@ -92,33 +97,10 @@ def _masked(table: RuledTable) -> TablePlan:
 def _require_rules(tables: Sequence[RuledTable], rules: Rules) -> None:
     if not (lacking := [table for table in tables if table.missing]):
         return
-    lines = [_suggested_entry(table) for table in lacking]
-    log("mask-rules-missing", rules=lines)
     columns = [table.place(column.name) for table in lacking for column in table.missing]
     reason = f"ConfigMap {rules.config_map} has no rule for {counted(len(columns), 'column')}: {join_names(columns, 3)}"
-    action = f"Review these rules, and put them into {FILE} in place of any entries with the same names:"
-    why = "Every column needs a rule." if len(lines) <= _MOST_SHOWN else "The log has the rules for the other tables."
-    raise Refused.because([reason], advice=[manual("\n".join([action, *lines[:_MOST_SHOWN]]), why)])
-
-
-def _suggested_entry(table: RuledTable) -> str:
-    """Return one line of YAML with the table's own rules and a suggestion for each missing one."""
-    own = table.own_entries[0].columns if table.own_entries else {}
-    entry = {name: rule.as_yaml for name, rule in own.items()}
-    entry |= {column.written_name: _suggested_rule(column) for column in table.missing}
-    line = yaml.safe_dump(
-        {table.name: entry}, default_flow_style=True, sort_keys=False, allow_unicode=True, width=2**30
-    )
-    return line.strip()[1:-1]
-
-
-def _suggested_rule(column: Column) -> str:
-    group = group_of(column)
-    if group in TYPE_GROUPS:
-        return KEEP
-    if group == TEXT and "mail" in column.name and mask_of(column, Rule(EMAIL), width_of(column)):
-        return EMAIL
-    return HASH if group in (TEXT, "binary") else CLEAR
+    advice = ask_for_rules({table: usual_rules(table.missing) for table in lacking}, "Every column needs a rule.")
+    raise Refused.because([reason], advice=[advice])
 
 
 def _references(tables: Mapping[tuple[str, str], RuledTable]) -> Iterator[_Reference]:

@@ -10,6 +10,7 @@ from typing import Any
 from urllib.parse import parse_qsl, urlencode
 
 from steps.clients.mysql.connection import Connection, query
+from steps.cluster.model.policy.masked import add_mark
 from steps.cluster.state.restores.state import SCHEMA
 from steps.core.parameters import as_text
 
@@ -19,6 +20,8 @@ VARIABLE = "TIPHYS_RESTORE"
 """Environment variable that passes the value of `ANNOTATION` to the step that creates the cluster."""
 CHOSEN = "chosen"
 """The stored parameter that names the backup to which the parameter `backup` was resolved."""
+MARK = "mark"
+"""The entry in `VARIABLE` with the mark of a masked cluster. It is not a parameter, and is not stored."""
 RECOVERY = "recovery"
 """The ID under which the parameters of a point-in-time recovery are stored."""
 
@@ -39,9 +42,10 @@ def decode(text: str) -> dict[str, str]:
 
 
 def mark_new_cluster(resource: dict[str, Any]) -> None:
-    """Add `ANNOTATION` to an InnoDBCluster that is about to be created, if this step is part of a restore."""
-    if encoded := os.environ.get(VARIABLE):
-        resource["metadata"].setdefault("annotations", {})[ANNOTATION] = encoded
+    """Annotate an InnoDBCluster that is about to be created, if this step is part of a restore."""
+    if parameters := decode(os.environ.get(VARIABLE, "")):
+        add_mark(resource, parameters.pop(MARK, ""))
+        resource["metadata"].setdefault("annotations", {})[ANNOTATION] = encode(parameters)
 
 
 def save_parameters(connection: Connection, restore_id: str, parameters: Parameters | None) -> None:

@@ -10,6 +10,7 @@ from steps.backups.catalog.foreign_dumps import is_foreign
 from steps.backups.catalog.model import Backup
 from steps.backups.dump_format.metadata import RestorePlan, read_plan
 from steps.backups.key_policy import accept_unencrypted
+from steps.backups.masking.known_columns import require_known_columns
 from steps.backups.masking.plan import MaskedPlan, mask_plan
 from steps.backups.masking.rules import read_rules
 from steps.backups.physical.seeding.choice import check_same_backup
@@ -26,7 +27,7 @@ from steps.core.step_result import RUNBOOK
 from steps.core.submission import submit, without_defaults
 from steps.orchestration.frame.plan import Plan
 from steps.runbooks.restore import request
-from steps.runbooks.restore.copies import check_copy_options, check_destination, refuse_masking_originals
+from steps.runbooks.restore.copies import check_copy_options, check_destination
 from steps.runbooks.restore.lineage import describe_unreplayed, find_entry, find_lineage
 from steps.runbooks.restore.options import BackupSelection, NewClusterOptions
 
@@ -41,6 +42,7 @@ class BackupChoice[Options: BackupSelection]:
         recovery: The binlogs to replay, after `plan_recovery`.
         resource: The InnoDBCluster at the start of the attempt, if it exists.
         asks: Whether the step only shows its plan, because the cluster is protected and the run has no approval.
+        mark: The name of the rules with which the cluster must be marked as masked, once the step has decided that.
     """
 
     def __init__(self, options: Options, *, create: bool, replace: bool = False, connections: int = 16) -> None:
@@ -54,6 +56,7 @@ class BackupChoice[Options: BackupSelection]:
         self.replace = replace
         self.backup = options.backup
         self.recovery: RecoveryPlan | None = None
+        self.mark = ""
         self.workflow = os.environ.get("TIPHYS_WORKFLOW", "")
         self.kube = client.connect(options.namespace)
         self.handle = ClusterHandle(self.kube, self.cluster)
@@ -160,10 +163,10 @@ class BackupChoice[Options: BackupSelection]:
         if not self.options.mask:
             return None
         rules = read_rules(self.kube, self.options.mask)
-        if self.resource and not self.create:
-            refuse_masking_originals(self.kube, self.resource, self.entry)
         selected = self._read_dump()
-        return mask_plan(selected, rules, selected if selected.whole else read_plan(self.found.source, users=False))
+        masked = mask_plan(selected, rules, selected if selected.whole else read_plan(self.found.source, users=False))
+        require_known_columns(self.kube, masked)
+        return masked
 
     def _read_dump(self) -> RestorePlan:
         return read_plan(self.found.source, self.found.schemas, self.found.tables, definers=True)

@@ -1,18 +1,13 @@
 """The guards of a restore into a masked or temporary cluster."""
 
-from steps.backups.catalog.model import Backup
 from steps.backups.loading.missing import MOST_NAMES
 from steps.backups.masking.plan import MaskedPlan
 from steps.backups.restore_role import RestoreRole
 from steps.cluster.model.client import Kube
-from steps.cluster.model.labels import MASKED_ANNOTATION
-from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.model.policy.expiry import check_ttl, set_expiry
-from steps.cluster.model.policy.masked import require_unmasked
-from steps.cluster.model.policy.production import is_production
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.creation import is_created_by_this_run
-from steps.core.errors import BadParameters, Refused
+from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.text import counted, join_names
 from steps.runbooks.restore.options import BackupSelection
@@ -26,9 +21,7 @@ def check_copy_options(options: BackupSelection, role: RestoreRole, *, replays: 
 
 
 def check_destination(kube: Kube, cluster: Cluster, options: BackupSelection) -> None:
-    """Raise Refused if an existing cluster is masked and the restore is not, or if it may not get the `ttl`."""
-    if not (options.mask or options.abandon):
-        require_unmasked(cluster)
+    """Raise Refused if an existing cluster may not get the `ttl`."""
     if options.ttl:
         check_ttl(kube, cluster, options.ttl, is_new=is_created_by_this_run(cluster))
 
@@ -39,21 +32,20 @@ def start_expiry(kube: Kube, created: Cluster, ttl: str | None) -> None:
         set_expiry(kube, created, ttl)
 
 
-def refuse_masking_originals(kube: Kube, cluster: Cluster, backup: Backup | None) -> None:
-    """Raise Refused if masked rows would be loaded into a cluster whose own rows are the originals."""
-    is_own_backup = backup is not None and (backup.namespace, backup.cluster) == (kube.namespace, cluster.name)
-    is_source = is_own_backup and MASKED_ANNOTATION not in cluster.annotations
-    if is_source or is_production(with_declared(kube, cluster, strict=True).labels):
-        what = "the source of the backup" if is_source else "a production cluster"
-        raise Refused.because([f"{cluster.name} is {what}, so it cannot get masked rows: restore into another cluster"])
-
-
 def describe_copy(options: BackupSelection, masked: MaskedPlan | None, *, replaces: bool) -> list[str]:
     """Return the lines of the plan that say what `mask` and `ttl` do."""
     lines = _describe_masks(masked, replaces=replaces) if masked else []
     if options.ttl:
         lines.append(f"Let reap delete {options.cluster} without a backup {options.ttl} after the restore.")
     return lines
+
+
+def summarize_masks(masked: MaskedPlan) -> str:
+    """Return the sentences for the result of a masked restore."""
+    summary = f"The rows are masked by {masked.rules.config_map}, and logins come from create-database."
+    if kept := masked.kept_by_type:
+        summary += f" Unmasked because of keep-types: {join_names(kept, 5)}."
+    return summary
 
 
 def _describe_masks(masked: MaskedPlan, *, replaces: bool) -> list[str]:

@@ -23,6 +23,7 @@ from steps.backups.swap.rename import Swap
 from steps.backups.swap.staging import qualified
 from steps.backups.swap.triggers import read_triggers
 from steps.clients.mysql.connection import Connection
+from steps.cluster.model.policy.masked import masking_rules
 from steps.cluster.state.restores.recovery import read_recovery
 from steps.cluster.state.restores.scope import read_existing_objects
 from steps.cluster.state.restores.state import REPLACE_PHASES, Restore
@@ -97,10 +98,12 @@ def plan_restore(choice: BackupChoice[Any], target: Target | None) -> Plan[None]
 
 
 def _consequences(choice: BackupChoice[Any]) -> list[str]:
-    """Return the lines that say what follows from the cluster's role, and what the binlog archive has in addition."""
+    """Return the lines that say what follows from the cluster's role and mark, and what the archive has in addition."""
     lines = []
     if choice.lineage.role is RestoreRole.SUCCESSOR:
         lines.append(f"{choice.cluster} will be the successor of its source, with its safeguards and schedules.")
+    if choice.mark and not (choice.resource and masking_rules(choice.resource)):
+        lines.append(f"{choice.cluster} will be marked as masked, and will accept no unmasked rows.")
     if unreplayed := choice.describe_unreplayed():
         lines.append(unreplayed)
     return lines

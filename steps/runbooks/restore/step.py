@@ -28,6 +28,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.loading.time_zone import deferred_time_zone
 from steps.backups.loading.unlogged import IsAlone, never_alone
 from steps.backups.masking.key import mask_key
+from steps.backups.masking.known_columns import remember_columns
 from steps.backups.physical.seeding.choice import FINISHED_ANNOTATION, unfinished_backup
 from steps.backups.recovery.run import begun_backup, recover
 from steps.backups.recovery.source_cluster import find_source
@@ -47,6 +48,7 @@ from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import MASKED_ANNOTATION, SCRATCH_LABEL
 from steps.cluster.model.move_record import require_no_move
 from steps.cluster.model.policy.expiry import set_expiry
+from steps.cluster.model.policy.masked import masking_rules
 from steps.cluster.operations.join_guard_event import update_guard_events
 from steps.cluster.state.primary import primary_session
 from steps.core.declare import option_field, step
@@ -60,7 +62,9 @@ from steps.runbooks.restore import request
 from steps.runbooks.restore.abandon import abandon_restores, plan_abandon
 from steps.runbooks.restore.choice import BackupChoice, require_approved
 from steps.runbooks.restore.clone_backup import finish_clone
+from steps.runbooks.restore.copies import summarize_masks
 from steps.runbooks.restore.dry_run import plan_restore
+from steps.runbooks.restore.masked_destination import decide_mark
 from steps.runbooks.restore.next_steps import conclude
 from steps.runbooks.restore.options import BackupSelection
 from steps.runbooks.restore.result import (
@@ -168,6 +172,8 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
                 self.backup = begun_backup(primary) or self.backup
         may_be_physical = self.cloned or (self.create and self.is_read_only)
         self.plan_recovery([self.backup] if may_be_physical else [], self.parameters)
+        if options.mask or not self._is_scratch:  # A scratch cluster has the mark of its backup from the start.
+            self.mark = decide_mark(self, self.parameters, is_final=not self.is_read_only)
 
     def plan(self) -> Plan[None]:
         """Check the restore and describe it. With `create`, find-backup has already checked the new cluster."""
@@ -203,6 +209,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         servers = self.options.grow_to if self.create else 1
         is_alone = self._alone_check() if servers > 1 else never_alone
         self._check_space()
+        self._record_masking()
         if self.cloned and self.resource:
             outputs = self._replay(partial(finish_clone, cluster=self.resource), never_alone)
         elif self.recovery:
@@ -221,6 +228,15 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
     def _is_scratch(self) -> bool:
         return self.resource is not None and SCRATCH_LABEL in self.resource.labels
 
+    def _record_masking(self) -> None:
+        """Record the columns and mark the cluster before the load, which may be interrupted."""
+        if self.masked:
+            remember_columns(self.kube, self.masked)
+        if self.mark and self.resource and self.mark != masking_rules(self.resource):
+            # The UID fails the patch if the cluster that was examined has been replaced.
+            metadata = {"uid": self.resource.uid, "annotations": {MASKED_ANNOTATION: self.mark}}
+            self.kube.patch_cluster(self.cluster, {"metadata": metadata})
+
     def _finish(self, outputs: RestoreOutputs) -> RestoreResult:
         """End the restore of a cluster that has all of its data, and return the result."""
         if not self._is_scratch:  # A verification makes its own comparison.
@@ -228,8 +244,6 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         has_replayed = bool(self.recovery)
         if self.lineage.role is RestoreRole.SUCCESSOR and self.entry:
             inherit_safeguards(self.kube, self.bucket, self.cluster, self.entry, has_replayed=has_replayed)
-        if self.options.mask:
-            self.kube.annotate(CLUSTERS, self.cluster, {MASKED_ANNOTATION: self.options.mask})
         if self.cloned:
             self.kube.annotate(CLUSTERS, self.cluster, {FINISHED_ANNOTATION: self.workflow or "manual"})
         if self.resource and self.resource.annotations.get(ANNOTATION):
@@ -243,7 +257,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
 
     def _result(self, outputs: RestoreOutputs) -> RestoreResult:
         options = self.options
-        masking = f"The rows are masked by {options.mask}, and logins come from create-database."
+        masking = summarize_masks(self.masked) if self.masked else ""
         notes = [self._describe_kept_settings(), masking if options.mask else self.describe_unreplayed()]
         if options.ttl:  # The time starts again, because a large restore could have used up all of it.
             notes.append(set_expiry(self.kube, self.handle.read(), options.ttl))

@@ -7,6 +7,7 @@ from typing import Any
 
 from steps.cluster.model.labels import ENVIRONMENT_LABEL
 from steps.cluster.model.policy.declaration import DOMAIN, LABELS
+from steps.cluster.model.policy.masked import masking_rules
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import drills_of
 from steps.cluster.model.spec.secrets import without_secrets
@@ -61,6 +62,7 @@ class SourceSpec:
         annotations: Its annotations that configure backups and archiving.
         secret: Name of its root Secret, or empty if it is unknown.
         base_server_id: The server_id of its first pod, or None if an older backup did not record it.
+        masked: Name of the rules that have masked its data, or empty. This belongs to the data, so `like` omits it.
     """
 
     name: str
@@ -72,6 +74,7 @@ class SourceSpec:
     annotations: Mapping[str, str] = field(default_factory=dict)
     secret: str = ""
     base_server_id: int | None = None
+    masked: str = ""
 
     @classmethod
     def of(cls, cluster: Cluster) -> SourceSpec:
@@ -87,6 +90,7 @@ class SourceSpec:
             annotations=_only(_ANNOTATIONS, cluster.annotations),
             secret=str(spec.get("secretName", "")),
             base_server_id=spec.get("baseServerId"),
+            masked=masking_rules(cluster),
         )
 
     @property
@@ -115,6 +119,7 @@ class SourceSpec:
             "annotations": self.annotations,
             "secretName": self.secret,
             "baseServerId": self.base_server_id,
+            **({"masked": self.masked} if self.masked else {}),
         }
 
     @classmethod
@@ -135,6 +140,7 @@ class SourceSpec:
             annotations=_only(_ANNOTATIONS, document.get("annotations")),
             secret=str(document.get("secretName", "")),
             base_server_id=document.get("baseServerId"),
+            masked=str(document.get("masked") or ""),
         )
 
 

@@ -9,6 +9,7 @@ import yaml
 from steps.backups.binlogs.statements.definition import create_definition
 from steps.backups.binlogs.statements.statement import parse
 from steps.backups.loading.statements import MASK_KEY
+from steps.backups.masking import empty_cluster
 from steps.backups.masking.expressions import mask_of, width_of
 from steps.backups.masking.rules import Rule
 from steps.clients.mysql.connection import SERVER_PORT, query, session
@@ -95,9 +96,11 @@ def with_rule(column, rule):
 def test_refresh_masks_the_rows_keeps_the_accounts_and_leaves_no_old_tables(group, kube, shop):
     sql("FLUSH BINARY LOGS")
     [(binlog, *_)] = sql("SHOW BINARY LOG STATUS")
-    assert "keep-types: shop.customers.id, shop.orders.id" in restore(kube, shop, dry_run=True).plan
-    assert not kube.find("secrets", "tiphys-mask-masks")
+    plan = restore(kube, shop, dry_run=True).plan
+    assert "keep-types: shop.customers.id, shop.orders.id" in plan and "no-rows: shop.sessions" in plan
+    assert not kube.find("secrets", "tiphys-mask-masks") and not kube.find("secrets", "tiphys-columns-masks")
     outputs = restore(kube, shop)
+    assert "keep-types: shop.customers.id, shop.orders.id" in outputs.summary
     first, second = rows = sql("SELECT mail, name, notes, country, phone, initial FROM shop.customers ORDER BY id")
     assert (outputs.verdict, outputs.rows, outputs.aside) == ("complete", 3, "")
     assert first[0].endswith("@example.com") and len(first[0]) == 28 and first[0] != second[0]
@@ -162,13 +165,13 @@ def test_rules_that_are_missing_or_unsafe_are_refused(kube, shop, capfd):
     with pytest.raises(Refused, match="only a new cluster can be made temporary"):
         restore(kube, shop, ttl="1h")
     causes_warning = RULES | {"shop.orders": {"id": {"sql": "CONCAT('plan', 'ted')"}}}
-    for rules in (causes_warning, with_rule("notes", {"sql": "UUID_TO_BIN(notes)"})):
+    for rules in (with_rule("notes", {"sql": "UUID_TO_BIN(notes)"}), causes_warning):
         with pytest.raises(StepError, match="withheld.*Nothing was replaced") as caught:
             restore(kube, shop, rules)
         assert "planted" not in json.dumps([str(caught.value), sql("SELECT reason FROM tiphys.restore_missing")])
     assert "planted" not in capfd.readouterr().err
     kube.annotate("innodbclusters", "demo", {MASKED_ANNOTATION: None})
-    with pytest.raises(Refused, match="is the source of the backup"):
+    with pytest.raises(Refused, match="may have had originals: demo-. has shop.customers"):
         restore(kube, shop)
     assert sql("TABLE shop.sessions") == [("planted",)]
 
@@ -180,6 +183,71 @@ def test_misspelled_table_does_not_leave_its_numbers_to_keep_types(kube, bucket,
     rules = {"s.salarys": {"amount": "hash"}, "keep-types": ["number"]}
     with pytest.raises(Refused, match="has no table s.salarys"):
         restore(kube, backup(kube, bucket), rules, **selection)
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("selection", [{"schemas": "s"}, {"tables": "s.Customers"}])
+def test_selection_does_not_hide_a_mask_that_matches_nothing(kube, bucket, selection):
+    sql("CREATE SCHEMA s", "CREATE TABLE s.Customers (id INT PRIMARY KEY, mail VARCHAR(80))")
+    sql("CREATE SCHEMA crm", "CREATE TABLE crm.leads (id INT PRIMARY KEY, phone VARCHAR(80))")
+    sql("INSERT INTO s.Customers VALUES (1, 'planted')")
+    name = backup(kube, bucket)
+    with pytest.raises(Refused, match=r"has no table \*.customers"):
+        restore(kube, name, {"*": "keep", "*.customers": {"mail": "email"}}, **selection)
+    rules = {"*": "keep", "*.Customers": {"mail": "email"}, "crm.leads": {"phone": "hash"}}
+    assert restore(kube, name, rules, **selection).verdict == "complete"
+    assert sql("SELECT mail LIKE '%@example.com' FROM s.Customers") == [(1,)]
+
+
+@pytest.mark.slow
+def test_new_column_that_only_keep_types_covers_needs_a_rule(kube, bucket):
+    sql("CREATE SCHEMA s", "CREATE TABLE s.person (id INT PRIMARY KEY, mail VARCHAR(80))")
+    rules = {"s.person": {"mail": "email"}, "keep-types": ["number"]}
+    restore(kube, backup(kube, bucket), rules)
+    sql("ALTER TABLE s.person ADD tax_id BIGINT", "INSERT INTO s.person VALUES (1, 'a', 770000001)")
+    name = backup(kube, bucket)
+    with pytest.raises(Refused, match="1 column for the first time: s.person.tax_id"):
+        run("restore", cluster="new", create=True, dry_run=True, backup=name, mask="masks")
+    with pytest.raises(Refused, match="1 column for the first time: s.person.tax_id") as caught:
+        restore(kube, name, rules)
+    restore(kube, name, rules | yaml.safe_load(caught.value.advice[0].manual.partition("\n")[2]))
+    assert sql("SELECT id, tax_id = 770000001 FROM s.person") == [(1, 0)]
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize(
+    ("statements", "trace"),
+    [
+        (["CREATE SCHEMA s__before_0123abcd", "CREATE TABLE s__before_0123abcd.t (id INT KEY)"], "has s__before_"),
+        (["CREATE SCHEMA s", "CREATE PROCEDURE s.p() DO 1"], "has s.p"),
+        (["CREATE USER app IDENTIFIED BY 'Of-production-1'"], "did not create here: app@%"),
+    ],
+)
+def test_unmasked_cluster_with_a_past_gets_no_masked_rows(kube, bucket, statements, trace):
+    sql("CREATE SCHEMA other", "CREATE TABLE other.t (id INT PRIMARY KEY)")
+    name = backup(kube, bucket)
+    sql("DROP SCHEMA other", *statements)
+    kube.annotate("innodbclusters", "demo", {MASKED_ANNOTATION: None})
+    for dry_run in (True, False):
+        with pytest.raises(Refused, match=f"may have had originals: demo-. .*{trace}"):
+            restore(kube, name, {"other.t": "keep"}, dry_run=dry_run)
+    assert not sql("SHOW DATABASES LIKE 'other'") and MASKED_ANNOTATION not in kube.cluster("demo").annotations
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("compression", ["OFF", "ON"])
+def test_rows_are_found_after_many_other_events_of_a_binlog(monkeypatch, compression):
+    monkeypatch.setattr(empty_cluster, "_EVENTS_PER_QUERY", 12)
+    for schema in ("tiphys", "s"):
+        sql(f"CREATE SCHEMA IF NOT EXISTS {schema}", f"CREATE TABLE {schema}.t (id INT PRIMARY KEY, text TEXT)")
+    [(binlog, *_)] = sql("FLUSH BINARY LOGS", "SHOW BINARY LOG STATUS")
+    with session(THREE[0], SERVER_PORT, ROOT) as connection:
+        query(connection, f"SET binlog_transaction_compression = {compression}")
+        for number in range(20):
+            query(connection, "INSERT INTO tiphys.t VALUES (%s, REPEAT('a', 999))", [number])
+        assert empty_cluster.first_user_table(connection, binlog) == ""
+        query(connection, "INSERT INTO s.t VALUES (1, REPEAT('a', 999))")
+        assert empty_cluster.first_user_table(connection, binlog) == "s.t"
 
 
 @pytest.mark.slow
