@@ -71,7 +71,7 @@ def _inherited_mark(choice: BackupChoice[Any]) -> str:
 
 def _refuse_production(choice: BackupChoice[Any], cluster: Cluster) -> None:
     if is_production(with_declared(choice.kube, cluster, strict=True).labels):
-        seen = f"{cluster.name} is a production cluster, so it cannot get masked rows"
+        seen = f"{cluster.name} is a production or protected cluster, so it cannot get masked rows"
         raise Refused.because([f"{seen}: restore into another cluster"])
 
 

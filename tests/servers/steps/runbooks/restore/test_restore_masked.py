@@ -253,7 +253,7 @@ def test_rows_are_found_after_many_other_events_of_a_binlog(monkeypatch, compres
 @pytest.mark.slow
 def test_masked_cluster_that_has_become_production_keeps_its_rows(kube, shop):
     kube.label("innodbclusters", "demo", {ENVIRONMENT_LABEL: "production"})
-    with pytest.raises(Refused, match="is a production cluster"):
+    with pytest.raises(Refused, match="is a production or protected cluster"):
         restore(kube, shop)
     assert sql("TABLE shop.sessions") == [("planted",)]
 
