@@ -10,8 +10,10 @@ finalizer would not work, because Oracle's operator overwrites the list of final
 """
 
 import hashlib
+import json
 from collections.abc import Collection, Mapping
 
+from steps.backups.dump_format.manifest import mark_in
 from steps.backups.loading.time_zone import defer_time_zone
 from steps.backups.scratch.labels import add_common_labels
 from steps.backups.scratch.records import (
@@ -37,6 +39,7 @@ from steps.cluster.model.labels import DRILLS_LABEL, ENVIRONMENT_LABEL
 from steps.cluster.model.labels import SCRATCH_LABEL as LABEL
 from steps.cluster.model.operator.data_volumes import grown_size, spec_with_size
 from steps.cluster.model.operator.foreign_workloads import deletion_hazard
+from steps.cluster.model.policy.masked import add_mark
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.build import with_layers
 from steps.cluster.model.spec.innodbcluster import (
@@ -173,6 +176,7 @@ def scratch_cluster(
         DRILLS_LABEL: "forbidden",
     }
     metadata["annotations"] = {REQUESTED: now()}
+    add_mark(resource, mark_in(json.loads(order.cluster_spec or "{}")))
     if owner:
         metadata["ownerReferences"] = [owner]
     defer_time_zone(resource)

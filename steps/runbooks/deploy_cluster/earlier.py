@@ -14,7 +14,7 @@ from steps.clients.kube.kubectl import kubectl
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.time_limits import short_time_limits
 from steps.cluster.model.handle import ClusterHandle
-from steps.cluster.model.labels import BINLOGS_LABEL, CREATED_BY_ANNOTATION
+from steps.cluster.model.labels import BINLOGS_LABEL, CREATED_BY_ANNOTATION, MASKED_ANNOTATION
 from steps.cluster.model.policy.declaration import DRILLS, ENVIRONMENT, JOIN_GUARD
 from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.model.resource import Cluster
@@ -102,6 +102,8 @@ def find_earlier(cluster: ClusterHandle, existing: Cluster | None, request: Clus
     request = sized_like(SourceSpec.of(existing), request) if existing else _sized(request, record.source, claims)
     request = replace(request, join_guard=labels.get(JOIN_GUARD, request.join_guard))
     annotations = _without(record.source.annotations, current.annotations) if record.source else {}
+    if record.source:
+        annotations |= _without({MASKED_ANNOTATION: record.source.masked}, current.annotations)
     earlier = Earlier(request=request, labels=labels, annotations=annotations, warnings=[record.note])
     if existing:
         return _for_existing_resource(existing, earlier, record, servers_for(claims))

@@ -22,7 +22,7 @@ from steps.backups.recovery.run import begun_backup
 from steps.backups.restore_role import AUTO
 from steps.backups.restoring.cloning import MIN_TRANSACTIONS, is_worth_cloning
 from steps.backups.restoring.load import check_empty, check_tables, is_older
-from steps.backups.restoring.stored_request import CHOSEN, Parameters, encode
+from steps.backups.restoring.stored_request import CHOSEN, MARK, Parameters, encode
 from steps.backups.restoring.stranded_servers import wait_for_servers
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.handle import ClusterHandle
@@ -51,6 +51,7 @@ from steps.runbooks.restore import request
 from steps.runbooks.restore.choice import BackupChoice, require_approved
 from steps.runbooks.restore.deployment import new_copy, plain_cluster, resumed_copy
 from steps.runbooks.restore.dry_run import plan_restore
+from steps.runbooks.restore.masked_destination import decide_mark
 from steps.runbooks.restore.options import BackupSelection
 from steps.runbooks.restore.request import reserve_backup
 from steps.runbooks.restore.space import storage_warning
@@ -133,6 +134,7 @@ def find_backup(options: FindBackupOptions) -> FindBackupOutputs:
         if options.backup == "latest" and not options.from_cluster:
             _require_own_backups(choice, parameters)
         is_physical = _choose(choice, new, parameters)
+        choice.mark = decide_mark(choice, parameters, is_final=False)
         if not choice.is_read_only:
             require_approved(lambda: plan_restore(choice, None))
         if not choice.is_read_only and (is_physical or choice.found.ours):
@@ -151,7 +153,7 @@ def find_backup(options: FindBackupOptions) -> FindBackupOutputs:
         like=options.like or "",
         until=options.until or "",
         goes_on=not choice.is_read_only,
-        request=encode({**parameters, "servers": str(outputs.final_servers), CHOSEN: outputs.found}),
+        request=encode({**parameters, "servers": str(outputs.final_servers), CHOSEN: outputs.found, MARK: choice.mark}),
         plan=plan,
     )
 

@@ -34,6 +34,7 @@ REBUILDS = "tiphys-rebuilds"
 SET_RESOURCES = "tiphys-resources"
 ACCOUNTS_BY_MODULE = {
     "backups/masking/key.py": [RUNBOOKS],
+    "backups/masking/known_columns.py": [RUNBOOKS],
     "backups/masking/rules.py": [RUNBOOKS],
     "cluster/model/policy/expiry.py": [RUNBOOKS],
     "cluster/operations/removal.py": [VERIFICATIONS, REAP, UPGRADES, DELETIONS, "tiphys-rehearsals"],

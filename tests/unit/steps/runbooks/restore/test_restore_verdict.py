@@ -28,7 +28,7 @@ def server_without_a_view(monkeypatch: pytest.MonkeyPatch) -> None:
         ),
         "step.Bucket.from_environment": None,
         "request.resolve": resolved,
-        "choice.read_plan": None,
+        "choice.read_plan": SimpleNamespace(cluster_spec=None),
         "step.check_space": [],
         "lineage.find_entry": None,
         "choice.find_entry": None,
