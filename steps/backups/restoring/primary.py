@@ -19,6 +19,7 @@ from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import SCRATCH_LABEL
 from steps.cluster.operations.dead_sessions import end_dead_sessions
 from steps.cluster.state.cluster_set import require_writable
+from steps.cluster.state.group_mode import multi_primary_refusal
 from steps.cluster.state.lost_quorum import make_way_for_repair
 from steps.cluster.state.replication_wait import wait_for_members
 from steps.cluster.state.topology import Topology, read_topology, server_addresses
@@ -104,12 +105,15 @@ def wait_for_primary(cluster: ClusterHandle, seconds: float = PRIMARY_SECONDS) -
 
     Raises:
         Temporary: There is no writable primary after `seconds`.
+        Refused: The group is in multi-primary mode.
         StepError: A lost node has cost the quorum.
     """
     if own_pod() and SCRATCH_LABEL in cluster.read().labels:
         end_dead_sessions(cluster)  # At its start, a step does this only for the cluster in its options.
     for _ in (attempts := poll(seconds, interval=2)):
         topology = read_topology(cluster)
+        if topology.is_multi_primary:
+            raise multi_primary_refusal(cluster.name)
         require_writable(topology, cluster.credentials)
         release_servers(cluster.kube, topology, cluster.credentials)
         primary = topology.primary

@@ -31,6 +31,7 @@ from steps.runbooks.load_sample_data.data import DDL, MIN_ROWS
 from steps.runbooks.load_sample_data.load import DataSet
 from steps.runbooks.load_sample_data.step import fill
 from steps.runbooks.reap.step import reap
+from steps.runbooks.recover_table.step import recover_preflight
 from steps.runbooks.scale_cluster.step import scale_cluster
 from steps.runbooks.set_topology import step as set_topology_step
 from steps.runbooks.set_topology.rollback import topology_undo
@@ -128,6 +129,21 @@ def test_mode_switch_is_idempotent_and_sets_and_restores_auto_increment(kube: Ku
 
 def _wait_for_value(server: Server, sql: str, wanted: int) -> None:
     eventually(lambda: run(server, sql)[0][0] == wanted)
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("is_recorded", [True, False])
+def test_recover_table_is_refused_in_multi_primary_mode(kube: Kube, servers: list[Server], is_recorded: bool) -> None:
+    if is_recorded:
+        change("multi-primary")
+    else:
+        run(servers[0], "SELECT group_replication_switch_to_multi_primary_mode()")
+    options = {"tables": "shop.orders", "until": "latest", "replace": True, "dry_run": False, "backup": "latest"}
+    with pytest.raises(Refused, match="multi-primary") as refused:
+        recover_preflight.call(namespace="tiphys", cluster="demo", workflow="run-2", **options)
+    (advice,) = refused.value.advice
+    assert (advice.runbook, advice.parameters["cluster"]) == ("set-topology", "demo")
+    assert change(advice.parameters["mode"]).primaries == primaries(kube) != ALL
 
 
 @pytest.mark.variation
