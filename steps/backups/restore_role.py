@@ -43,7 +43,8 @@ role_option = option(
     default=AUTO,
     help="A successor continues the source: it gets its archived writes, spec, safeguards and events. A copy runs no "
     "events and takes no clients. With auto, a new cluster is a successor if the source is gone from this namespace "
-    "and the whole backup is restored without a past target.",
+    "and the whole backup is restored without a past target. If auto would omit the archived writes of a source "
+    "that may be lost, the run is refused.",
 )
 
 

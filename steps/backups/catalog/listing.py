@@ -367,6 +367,10 @@ def _why_no_latest(bucket: Bucket, catalog: Catalog, cluster: str, namespace: st
         return plain_refusal(f"The backup {refused[0].name}", HOW_TO_ACCEPT)
     if without_base := [item for item in backups if item.base and item.base_problem]:
         return StepError(f"`latest` has no backup to choose. {without_base[0].describe_base_problem()}.")
+    if unreadable := max((name for name in catalog.unreadable if cluster_of(name) == cluster), default=""):
+        return StepError(
+            f"`latest` has no backup to choose. {unreadable} cannot be read: {catalog.unreadable[unreadable]}"
+        )
     if diverged := [item.name for item in backups if item.diverged]:
         return StepError(f"`latest` skips backups of diverged members. To use one anyway, set backup={diverged[0]}.")
     return StepError(

@@ -9,7 +9,7 @@ from typing import Protocol
 
 from steps.backups.documents import InvalidDump
 from steps.backups.dump_format.layout import backup_prefix
-from steps.backups.dump_format.manifest import BaseReference
+from steps.backups.dump_format.manifest import MANIFEST, BaseReference
 from steps.backups.dump_format.source import S3Source, stored_manifest
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import ObjectNotFound
@@ -44,7 +44,7 @@ def _compare_with_manifest(source: S3Source) -> tuple[str, BaseReference | None]
     try:
         manifest = stored_manifest(source.bucket, source.prefix)
     except InvalidDump:
-        return "", None  # The restore reports a damaged manifest when it opens the backup.
+        return f"an intact {MANIFEST}", None  # The catalog reads only its start.
     files, sizes = manifest.objects, source.objects()
     lacking = ""
     if missing := [file for file, entry in files.items() if sizes.get(file) != entry.size]:

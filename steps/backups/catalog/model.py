@@ -175,6 +175,11 @@ class Catalog:
         """Return the finished backups of one cluster, newest snapshot first."""
         return [backup for backup in self.backups if (backup.cluster, backup.namespace) == (cluster, namespace)]
 
+    def eligible(self, cluster: str, namespace: str, *, physical: bool) -> list[Backup]:
+        """Return the backups of a cluster that `latest` considers, including damaged and partial ones."""
+        backups = [backup for backup in self.of(cluster, namespace) if not (backup.foreign or backup.diverged)]
+        return [backup for backup in backups if (physical or not backup.physical) and not self.is_refused(backup)]
+
     def latest(self, cluster: str, namespace: str, *, physical: bool = False) -> list[Backup]:
         """Return the backups of a cluster that `backup=latest` may choose from.
 
@@ -182,7 +187,5 @@ class Catalog:
         returned only if `physical` is true. Backups of other installations are returned only if ours has none.
         Refused backups, backups of diverged members, and differentials whose base has a problem, are never returned.
         """
-        backups = [backup for backup in self.of(cluster, namespace) if not (backup.foreign or backup.diverged)]
-        backups = [backup for backup in backups if physical or not backup.physical]
-        backups = [backup for backup in backups if not (backup.base_problem or self.is_refused(backup))]
+        backups = [each for each in self.eligible(cluster, namespace, physical=physical) if not each.base_problem]
         return [backup for backup in backups if not backup.include] or backups

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Sequence
 from contextlib import suppress
+from datetime import UTC, datetime
 from typing import Any
 
 from steps.backups.documents import InvalidDump, loads
@@ -29,6 +30,13 @@ def cluster_of(name: str) -> str:
     """Extract the cluster name from a backup name. Return an empty string if it is not a Tiphys backup name."""
     found = BACKUP_NAME.fullmatch(name)
     return found["cluster"] if found else ""
+
+
+def time_of(name: str) -> datetime | None:
+    """Extract the start time from a backup name. Return None if it is not a Tiphys backup name."""
+    with suppress(ValueError):
+        return datetime.strptime(name, f"{cluster_of(name)}-%Y%m%d-%H%M%S").replace(tzinfo=UTC)
+    return None
 
 
 def origin_fields(namespace: str) -> dict[str, str]:

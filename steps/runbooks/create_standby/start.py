@@ -13,10 +13,13 @@ from steps.backups.binlogs.archive.piece_file import cipher_of
 from steps.backups.binlogs.archive.spans import gtids_of
 from steps.backups.binlogs.impact.checks import read_copy
 from steps.backups.binlogs.values import parse_gtids
+from steps.backups.catalog.damage import damage_refusal, newer_damaged
 from steps.backups.catalog.listing import read_catalog
+from steps.backups.catalog.missing_files import has_all_files
 from steps.backups.catalog.model import Backup
 from steps.backups.catalog.verifications import FAIL
 from steps.backups.encryption import Keyring, check_plain_allowed
+from steps.backups.recovery.damaged_backups import beyond_replay, older_replay_reason
 from steps.backups.restoring import stored_request
 from steps.clients.kube.workflows import template_of
 from steps.clients.mysql.gtid import GtidSet, with_uuids
@@ -25,6 +28,7 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import BINLOGS_LABEL, CREATED_BY_ANNOTATION
+from steps.cluster.model.options import resubmit
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.standby_role import CREATE, DEMOTE, Phase, Role, role_of
 from steps.cluster.operations.creation.old_volumes import refuse_old_volumes
@@ -152,16 +156,26 @@ class _Search:
             self._options.from_cluster, self._location.namespace
         )
         requested = [each for each in backups if each.name == name or (name == "latest" and not each.foreign)]
-        backup = next(filter(_is_whole, requested), None)
+        backup = next((each for each in requested if _is_whole(each) and has_all_files(self._bucket, each.name)), None)
         history = history_name_of(backup, self._archives) if backup else ""
         if not (backup and history):
             reason = (
                 f"backup={name} is not an intact backup of all schemas that the archive of {self._source} continues"
             )
             raise Refused.because([f"{reason}: back up that cluster, without include and exclude"])
+        if name == "latest":
+            self._check_newer_backups(backup, history)
         if not backup.encryption:
             check_plain_allowed(Keyring.read(os.environ), backup.name, "Use an encrypted backup.")
         return Start(self._new_role(history, gtids_of(backup), backup.data_time), backup.name)
+
+    def _check_newer_backups(self, chosen: Backup, history: str) -> None:
+        """Refuse an older backup unless the archive has everything that the damaged, newer ones have."""
+        damaged = newer_damaged(self._bucket, chosen, physical=True)
+        if damaged and (lost := beyond_replay(damaged, chosen, extent := Source(self._bucket, history).extent)):
+            reason = older_replay_reason(chosen, extent)
+            older = resubmit(CREATE, self._options, reason, Risk.DATA_LOSS, backup=chosen.name)
+            raise damage_refusal(chosen, lost, older)
 
     def _new_role(self, history: str, base: GtidSet, time: datetime) -> Role:
         source = Source(self._bucket, history)

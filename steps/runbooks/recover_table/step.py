@@ -15,6 +15,7 @@ import click
 from steps.backups.binlogs.impact.checks import TransactionRefused
 from steps.backups.binlogs.impact.partial import narrowed
 from steps.backups.binlogs.recovery_plan import NotArchivedYet, RecoveryPlan, RecoveryTarget, UncertainTime
+from steps.backups.catalog.damage import damage_refusal, newer_damaged
 from steps.backups.catalog.leases import hold_backup, read_lease
 from steps.backups.catalog.listing import finished_backups
 from steps.backups.dump_format.ddl_writer import LabelsNotShown
@@ -31,6 +32,7 @@ from steps.backups.loading.tables import ObjectsRejected
 from steps.backups.loading.unlogged import never_alone
 from steps.backups.mirror.location import LocationOptions
 from steps.backups.physical.seeding.baseline import continuing, read_baseline
+from steps.backups.recovery.damaged_backups import beyond_replay, older_replay_reason
 from steps.backups.recovery.plain_data import plain_data_warnings
 from steps.backups.recovery.target import RecoveryOptions, find_plan, parse_target
 from steps.backups.restoring.load import RestoreOutputs
@@ -51,6 +53,7 @@ from steps.cluster.model.options import dry_run as dry_run_option
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.policy.approval import Approval, ApprovalOutputs, Asks
 from steps.cluster.model.policy.masked import require_unmasked
+from steps.cluster.state.group_mode import multi_primary_refusal, require_single_primary
 from steps.cluster.state.restores.scope import read_existing_objects
 from steps.cluster.state.restores.state import read_restores
 from steps.core.advice import Risk, manual, offer
@@ -160,9 +163,14 @@ def recover_preflight(options: RecoverPreflightOptions) -> RecoverPreflightOutpu
     resource = kube.cluster(options.cluster)
     require_no_move(resource)
     require_unmasked(resource)
-    if (options.replace or multi_primary.read(resource)) and (reasons := lock_refusals(resource, options.workflow)):
+    if multi_primary.read(resource):
+        raise multi_primary_refusal(options.cluster)
+    if options.replace and (reasons := lock_refusals(resource, options.workflow)):
         raise Refused.because(reasons)
     live = find_primary(ClusterHandle(kube, options.cluster))
+    if options.replace:
+        with live.session() as connection:
+            require_single_primary(connection, options.cluster)
     go = not options.dry_run
     risk = Risk.DATA_LOSS if options.replace else Risk.NONE
     with closing(options.location(options.namespace).open(16)) as bucket:
@@ -171,6 +179,7 @@ def recover_preflight(options: RecoverPreflightOptions) -> RecoverPreflightOutpu
         except UncertainTime as error:
             error.advise(partial(resubmit, NAME, options, risk=risk, dry_run=options.dry_run))
             raise
+        _check_newer_backups(bucket, options, recovery)
         request, plan = _plan_request(bucket, live, recovery, patterns, options.replace)
         warnings = plain_data_warnings(recovery.backup.name, recovery, is_encrypted=bool(recovery.backup.encryption))
         plan = "\n".join([plan, *(f"Warning: {warning}" for warning in warnings)])
@@ -183,6 +192,18 @@ def recover_preflight(options: RecoverPreflightOptions) -> RecoverPreflightOutpu
         plan = approval.bind(plan, scope, may_grow)
     log("plan-made", plan=plan, dry_run=options.dry_run)
     return RecoverPreflightOutputs(go, approval.is_needed, request.encode(), plan, risk=risk)
+
+
+def _check_newer_backups(bucket: Bucket, options: RecoverPreflightOptions, recovery: RecoveryPlan) -> None:
+    """Refuse a recovery to the end of the archive if a damaged backup has more."""
+    if options.backup != "latest" or not options.target().is_latest:
+        return
+    chosen = recovery.backup
+    damaged = newer_damaged(bucket, chosen, physical=True)
+    if damaged and (lost := beyond_replay(damaged, chosen, extent := recovery.archive.extent())):
+        reason = older_replay_reason(chosen, extent)
+        older = resubmit(NAME, options, reason, Risk.DATA_LOSS, backup=chosen.name, dry_run=options.dry_run)
+        raise damage_refusal(chosen, lost, older)
 
 
 def _plan_request(

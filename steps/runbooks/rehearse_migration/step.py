@@ -9,6 +9,7 @@ from pathlib import Path
 
 import click
 
+from steps.backups.catalog.damage import damage_refusal, newer_damaged, older_backup_reason
 from steps.backups.catalog.listing import parse_backup, read_catalog, read_head
 from steps.backups.catalog.missing_files import from_first_intact
 from steps.backups.catalog.model import Backup
@@ -32,7 +33,7 @@ from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.build import describe_size
 from steps.cluster.model.spec.innodbcluster import new_password
 from steps.cluster.state.primary import primary_session
-from steps.core.advice import offer
+from steps.core.advice import manual, offer
 from steps.core.declare import artifact, option_field, parameter, step
 from steps.core.errors import BadParameters, VerdictInvalid
 from steps.core.log import log
@@ -144,7 +145,12 @@ def _choose_backup(bucket: Bucket, options: RehearsalOptions) -> Backup:
     newest = read_catalog(bucket, options.cluster, leftovers=False).latest(
         options.cluster, options.namespace, physical=True
     )
-    return from_first_intact(bucket, without_one_offs(bucket, newest))[0]
+    chosen = from_first_intact(bucket, without_one_offs(bucket, newest))[0]
+    if damaged := newer_damaged(bucket, chosen, physical=True):
+        # The advice does not repeat the run's parameters, because `sql` can be long.
+        older = manual(f"Repeat the run with backup={chosen.name}.", older_backup_reason(chosen))
+        raise damage_refusal(chosen, damaged, older)
+    return chosen
 
 
 def _create_login(scratch: ClusterHandle, admin: Connection, login: Login) -> None:

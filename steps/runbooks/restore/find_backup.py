@@ -51,6 +51,7 @@ from steps.runbooks.restore import request
 from steps.runbooks.restore.choice import BackupChoice, require_approved
 from steps.runbooks.restore.deployment import new_copy, plain_cluster, resumed_copy
 from steps.runbooks.restore.dry_run import plan_restore
+from steps.runbooks.restore.latest import check_latest
 from steps.runbooks.restore.options import BackupSelection
 from steps.runbooks.restore.request import reserve_backup
 from steps.runbooks.restore.space import storage_warning
@@ -192,6 +193,7 @@ def _choose(choice: BackupChoice[FindBackupOptions], new: NewCluster, parameters
         choice.continue_clone(begun)
     elif existing and choice.backup == "latest":
         choice.backup = request.first_choice(request.current_primary(choice.kube, existing), existing, parameters)
+    resolves_latest = choice.backup == "latest"
     source = choice.options.origin, choice.location.namespace
     candidates = [] if is_foreign(choice.backup) else new.candidates(choice.backup, *source)
     physical = [item.name for item in candidates if item.physical]
@@ -201,6 +203,8 @@ def _choose(choice: BackupChoice[FindBackupOptions], new: NewCluster, parameters
             candidates = from_first_intact(choice.bucket, without_one_offs(choice.bucket, candidates))
         if candidates and candidates[0].physical:
             choice.backup = candidates[0].name
+    if resolves_latest:
+        check_latest(choice, parameters, physical=not (existing or new.needs_dump))
     return choice.backup in physical
 
 

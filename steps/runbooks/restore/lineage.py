@@ -1,5 +1,6 @@
 """Decides whether a restore makes a successor or a copy, and completes its options accordingly."""
 
+from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from steps.backups.binlogs.archive.documents import DamagedArchive, iso
@@ -34,11 +35,13 @@ class Lineage:
     Attributes:
         until: The value for an omitted `until`.
         like: The value for an omitted `like`.
+        is_presumed_copy: Whether `role=auto` has chosen a copy, which omits the archive that a successor would replay.
     """
 
     role: RestoreRole
     until: str | None = None
     like: str | None = None
+    is_presumed_copy: bool = False
 
     def complete[Options: BackupSelection](self, options: Options) -> Options:
         """Return the options with the defaults of this role."""
@@ -62,9 +65,12 @@ def find_lineage(
     backup = None if options.abandon else find_entry(bucket, options.backup, options)
     if backup is None:
         return Lineage(role=role or RestoreRole.COPY)
+    is_local = backup.namespace == kube.namespace and not options.location(options.namespace).is_of_another_site(backup)
+    if not (role or is_local):
+        return Lineage(role=RestoreRole.COPY)  # The source may be running where this step cannot see it.
     role = role or _role_for(kube, options, backup, destination, create=create, is_partial=is_partial)
     if role is not RestoreRole.SUCCESSOR:
-        return Lineage(role=role)
+        return Lineage(role=role, is_presumed_copy=role is RestoreRole.COPY and may_replay)
     replays = may_replay and _archive_continues(bucket, backup, destination)
     copies_spec = create and destination is None and stored_spec(bucket, backup.name) is not None
     return Lineage(role=role, until="latest" if replays else None, like=BACKUP if copies_spec else None)
@@ -89,8 +95,6 @@ def find_entry(bucket: Bucket, name: str, options: BackupSelection) -> Backup | 
 def _role_for(
     kube: Kube, options: BackupSelection, backup: Backup, destination: Cluster | None, *, create: bool, is_partial: bool
 ) -> RestoreRole:
-    if backup.namespace != kube.namespace or options.location(options.namespace).is_of_another_site(backup):
-        return RestoreRole.COPY  # The source may be running where this step cannot see it.
     may_succeed = not (is_partial or backup.include or options.has_past_target)
     if destination and destination.name == backup.cluster:
         is_recreated = destination.created_at > backup.end
@@ -130,17 +134,27 @@ def _reaches(extent: Extent, backup: Backup) -> bool:
     return extent.last.known.contains(in_backup) or bool(extent.last.known - in_backup)
 
 
+def find_extent(bucket: Bucket, backup: Backup) -> Extent | None:
+    """Return the binlog history that continues a backup, or None if there is no readable one."""
+    with suppress(Refused, DamagedArchive):
+        return _read_extent(bucket, backup)
+    return None
+
+
+def _read_extent(bucket: Bucket, backup: Backup) -> Extent:
+    return choose_history(lenient_archives_of(bucket, backup.namespace, backup.cluster), [backup], None, GtidSet())
+
+
 def describe_unreplayed(bucket: Bucket, backup: Backup) -> str:
     """Return a sentence on what the binlog archive has beyond a backup, or an empty string if it has nothing."""
     try:
-        archives = lenient_archives_of(bucket, backup.namespace, backup.cluster)
-        extent = choose_history(archives, [backup], None, GtidSet())
+        extent = _read_extent(bucket, backup)
     except Refused:
         return ""
     except StepError as error:
         return f"The binlog archive may have later transactions, but it cannot be read: {error}"
     if not (later := extent.last.known - gtids_of(backup)):
-        return ""
+        return extent.shortfall
     return (
         f"The binlog archive has {counted(len(later), 'later transaction')}, up to {iso(extent.complete_until)}, "
         "which this restore omits. A whole restore with until=latest includes them."

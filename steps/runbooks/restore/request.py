@@ -41,7 +41,8 @@ backup = option(
     "--backup",
     required=True,
     type=BACKUP,
-    help="Name of the backup, or latest for the cluster's newest backup. For a dump made by another tool, "
+    help="Name of the backup, or latest for the cluster's newest backup, which is refused if that one is damaged "
+    "and no replay makes up for it. For a dump made by another tool, "
     "use mysqlbackup/NAME (a MySQLBackup of the operator) or s3://BUCKET/FOLDER/.",
 )
 from_cluster = option(

@@ -14,9 +14,11 @@ from pathlib import Path
 import click
 
 from steps.backups.binlogs.archive.documents import FOLDER
+from steps.backups.catalog.damage import newer_damaged
 from steps.backups.catalog.leases import read_lease
-from steps.backups.catalog.listing import find_backup
+from steps.backups.catalog.listing import find_backup, parse_backup, read_head
 from steps.backups.documents import InvalidDump, loads
+from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import (
     FORMATS,
     KNOWN_FORMATS,
@@ -25,7 +27,7 @@ from steps.backups.dump_format.manifest import (
     check_name,
     is_physical_manifest,
 )
-from steps.backups.dump_format.source import download_manifest
+from steps.backups.dump_format.source import S3Source, download_manifest
 from steps.backups.encryption import HOW_TO_ACCEPT, Cipher, DecryptionError, Keyring, check_plain_allowed
 from steps.backups.key_policy import accept_option, accept_unencrypted
 from steps.backups.mirror.location import Location, LocationOptions
@@ -137,8 +139,8 @@ def verify_prepare(options: VerifyPrepareOptions) -> VerifyPrepareOutputs:
     run = os.environ.get("TIPHYS_WORKFLOW") or f"by-hand-{os.getpid()}"
     location = options.location(namespace)
     with closing(location.open(4)) as bucket:
-        source = find_backup(bucket, options.backup, cluster, location.namespace, physical=True)
-        name = source.prefix.rstrip("/").rpartition("/")[2]
+        name = _backup_to_verify(bucket, options.backup, cluster, location.namespace)
+        source = S3Source(bucket, backup_prefix(name))
         request = VerificationRequest(
             run=run,
             namespace=namespace,
@@ -181,6 +183,16 @@ def verify_prepare(options: VerifyPrepareOptions) -> VerifyPrepareOutputs:
     path = save_record(ORDER, request)
     age = request.age_seconds if request.moment else None
     return VerifyPrepareOutputs(request.backup, age, options.mode == "full" and not request.problem, path)
+
+
+def _backup_to_verify(bucket: Bucket, backup: str, cluster: str, namespace: str) -> str:
+    """Return the name that `backup` stands for. `latest` includes damaged backups, which must get their verdict."""
+    source = find_backup(bucket, backup, cluster, namespace, physical=True)
+    name = source.prefix.rstrip("/").rpartition("/")[2]
+    if backup != "latest":
+        return name
+    damaged = newer_damaged(bucket, parse_backup(name, read_head(bucket, name)), physical=True)
+    return damaged[0].name if damaged else name
 
 
 def check_comparison(cluster: str, mode: str, compare: str, server: str | None, rate_limit: float) -> None:

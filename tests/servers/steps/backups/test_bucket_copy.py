@@ -229,8 +229,8 @@ def test_more_complete_backup_is_not_preferred_if_it_lacks_files(shop):
     assert resolve(shop) == partial
 
 
-@pytest.mark.parametrize("options", [(), ("--until=latest",)], ids=["plain", "recovery"])
-def test_latest_skips_a_physical_backup_that_lacks_files(shop, find, capsys, options):
+@pytest.mark.parametrize("options", [(), ("--until=latest",)], ids=["successor", "recovery"])
+def test_replay_makes_up_for_a_physical_backup_that_lacks_files(shop, find, capsys, options):
     intact, lacking = back_up(shop, 2, b"data", **physical(shop, 2)), back_up(shop, 4, None, **physical(shop, 4))
     assert (find(*options), skipped(capsys)) == (intact, [lacking])
 
@@ -245,6 +245,8 @@ def test_differential_whose_base_lacks_files_is_neither_chosen_nor_shown_as_reco
     backups = read_catalog(shop.bucket).of(shop.name, "tiphys")
     assert backups[0].base_problem == ("" if hidden else "lacks files")
     assert find() == find("--until=latest") == intact
+    with pytest.raises(Refused, match=f"go back to {intact}, because the newer {differential}"):
+        find("--until=backup")
     spans, damage = backup_spans(shop.bucket, backups, keys=None)
     assert intact in spans and differential not in spans and base not in spans
     assert differential in damage[0] and base in damage[0]

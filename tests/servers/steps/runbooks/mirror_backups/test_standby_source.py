@@ -156,3 +156,21 @@ def test_standby_keeps_its_bucket_if_only_the_delay_is_given(site):
     options = StandbyOptions(namespace="tiphys", cluster="shop", from_cluster="shop", delay="2h")
     start = find_start(SimpleNamespace(find_cluster=lambda _: standby), options)
     assert start.role == replace(role, delay_seconds=7200)
+
+
+@pytest.mark.variation
+def test_standby_starts_from_an_older_backup_only_if_the_archive_reaches_the_damaged_one(site, kube):
+    def start(**values):
+        return find_start(
+            kube, StandbyOptions(namespace="tiphys", **{"cluster": "new", "from_cluster": "shop"} | values)
+        )
+
+    older, damaged = site.back_up(), site.back_up()
+    site.source.delete(f"backups/{damaged}/rows.zst")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("steps.runbooks.create_standby.start.cipher_of", lambda *_: None)
+        assert start().backup == older
+        site.source.put(f"backups/shop-{datetime.now(UTC) + timedelta(days=1):%Y%m%d-%H%M%S}/tiphys.json", b"{")
+        with pytest.raises(Refused, match="cannot be read") as refusal:
+            start()
+        assert start(backup=refusal.value.advice[-1].parameters["backup"]).backup == older

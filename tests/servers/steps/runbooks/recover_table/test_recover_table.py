@@ -712,3 +712,22 @@ def test_enum_with_emoji_is_reported_by_the_plan(shop, copy, preflight):
         ddl_writer.table(reader, ddl_writer.Header("", ""), "app", "newer")
     assert recover_into(copy, shop, before_gtid=mistake).verdict == "complete"
     assert sql(copy, "TABLE app.newer") == [(1, "😀")]
+
+
+@pytest.mark.variation
+@pytest.mark.usefixtures("preflight")
+def test_recovery_to_the_end_of_the_archive_is_refused_if_a_damaged_backup_is_newer(shop):
+    def plan(**values):
+        options = {"tables": "app.orders", "backup": "latest", "until": "latest", "replace": False, "dry_run": True}
+        return step.recover_preflight.call(namespace="tiphys", cluster=shop.name, workflow="run", **options | values)
+
+    shop.catch_up()
+    shop.commit("INSERT INTO app.orders VALUES (3, 1, 'c')")
+    damaged = shop.back_up()
+    shop.bucket.put(f"backups/{damaged}/tiphys.json", b"{")
+    with pytest.raises(Refused, match=damaged) as refusal:
+        plan()
+    older = refusal.value.advice[-1].parameters["backup"]
+    assert Request.decode(plan(backup=older).request).backup == older
+    shop.catch_up()
+    assert Request.decode(plan().request).backup == older
