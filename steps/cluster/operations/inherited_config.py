@@ -1,6 +1,6 @@
 """Gives a new or returning member what replication does not bring: components, plugins and persisted settings."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from decimal import Decimal
@@ -26,16 +26,12 @@ from steps.cluster.operations.local_changes import READ_ONLY_SECONDS, accepting_
 from steps.cluster.operations.repair.lockout import SWITCHES
 from steps.cluster.state.facts.read_servers import PERSISTED_SQL, SETTINGS_SQL
 from steps.cluster.state.topology import Member, Topology
-from steps.core.advice import manual
-from steps.core.caveats import add_caveat
 from steps.core.log import log
-from steps.core.text import join_names
 
 _OWN_STATE = ("group_replication_force_members", "group_replication_start_on_boot")
 _OPERATOR_PLUGINS = ("group_replication", "clone")
 _WRONG_VALUE, _WRONG_TYPE, _NOT_DYNAMIC = 1231, 1232, 1238
 _MAX_PASSES = 5
-_CURE = "Run rolling-restart, which applies the settings that are read only at startup, and then check-cluster."
 
 
 @dataclass(frozen=True)
@@ -80,11 +76,16 @@ class _Assignment:
     value: str = ""
 
 
-def inherit_configuration(topology: Topology, pod: str, credentials: Credentials) -> list[str]:
+def inherit_configuration(
+    topology: Topology, pod: str, credentials: Credentials, differed: Collection[str] = ()
+) -> list[str]:
     """Give a member what all other ONLINE members agree on, and remove what none of them has.
 
+    Args:
+        differed: The result of an earlier attempt. Its variables are compared even if no server persists them now.
+
     Returns:
-        The names of the components, plugins and variables that still differ. The step's result names them too.
+        The names of the components, plugins and variables that still differ.
     """
     new = topology.member_in_pod(pod)
     others = [each for each in topology.online_with_address if each.pod != pod]
@@ -94,10 +95,7 @@ def inherit_configuration(topology: Topology, pod: str, credentials: Credentials
     with session(new.address, SERVER_PORT, credentials, what=pod, read_timeout=READ_ONLY_SECONDS) as server:
         query(server, f"SET SESSION {NO_CLIENT_LIMITS}, sql_log_bin = OFF, sql_mode = '', transaction_read_only = OFF")
         # The components come first, because they define variables.
-        differing = [*_match_extensions(server, pod, theirs), *_match_settings(server, pod, theirs)]
-    if differing:
-        add_caveat(manual(_CURE, f"{pod} differs from the other members in {join_names(differing)}."), _CURE)
-    return differing
+        return [*_match_extensions(server, pod, theirs), *_match_settings(server, pod, theirs, differed)]
 
 
 def copy_partial_revokes(topology: Topology, pod: str, credentials: Credentials) -> None:
@@ -148,10 +146,12 @@ def _extension_statements(own: _Configuration, theirs: Sequence[_Configuration])
     return surplus | {each.name: each.install for each in agreed if each.name not in own.loaded}
 
 
-def _match_settings(server: Connection, pod: str, theirs: Sequence[_Configuration]) -> list[str]:
+def _match_settings(
+    server: Connection, pod: str, theirs: Sequence[_Configuration], differed: Collection[str]
+) -> list[str]:
     """Set variables until nothing changes, because one can reset or limit another. Return those that still differ."""
     original = _read(server)
-    pending = _assignments(original, original, theirs)
+    pending = _assignments(original, original, theirs, differed)
     for _ in range(_MAX_PASSES):
         if not pending:
             break
@@ -159,18 +159,20 @@ def _match_settings(server: Connection, pod: str, theirs: Sequence[_Configuratio
             with _reporting(pod, f"{assignment.scope} {assignment.name}"):
                 _assign(server, assignment)
         attempted = pending
-        pending = _assignments(original, _read(server), theirs)
+        pending = _assignments(original, _read(server), theirs, differed)
         if pending == attempted:
             break
     return sorted({each.name for each in pending})
 
 
-def _assignments(original: _Configuration, own: _Configuration, theirs: Sequence[_Configuration]) -> list[_Assignment]:
+def _assignments(
+    original: _Configuration, own: _Configuration, theirs: Sequence[_Configuration], differed: Collection[str]
+) -> list[_Assignment]:
     """Return the statements for the variables that any server has persisted, or that an earlier statement changed."""
     persisted = {name for each in (original, *theirs) for name in each.persisted}
     changed = {name for name, value in own.running.items() if original.running.get(name) != value}
     assignments = []
-    for name in sorted(persisted | {name for name in changed if not may_differ(name)}):
+    for name in sorted(persisted.union(differed, (name for name in changed if not may_differ(name)))):
         if name in SWITCHES:
             is_inherited = not any(name in each.persisted for each in theirs)  # A lock-out is removed, never copied.
         else:

@@ -11,13 +11,22 @@ from steps.cluster.model.client import CLUSTERS, Kube
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import pod_name
-from steps.cluster.model.unconfigured import ADDED, unconfigured_annotation, unconfigured_servers
+from steps.cluster.model.unconfigured import (
+    ADDED,
+    difference_record,
+    recorded_differences,
+    unconfigured_annotation,
+    unconfigured_servers,
+)
 from steps.cluster.operations.creation.cloned_servers import ClonedServers
 from steps.cluster.operations.creation.old_volumes import OldVolumes, renew_operator_password
 from steps.cluster.operations.inherited_config import copy_partial_revokes, inherit_configuration
 from steps.cluster.state.topology import Topology
 from steps.cluster.state.waiting import ClusterSnapshot, read_cluster
-from steps.core.errors import StepError, TimedOut
+from steps.core.advice import Risk, check_cluster, offer
+from steps.core.errors import Incomplete, StepError, TimedOut
+from steps.core.submission import submit
+from steps.core.text import join_names
 
 
 def growth_patch(cluster: Cluster, servers: int) -> dict[str, Any]:
@@ -50,7 +59,9 @@ class JoiningServers:
 def configure_server(kube: Kube, topology: Topology, pod: str, credentials: Credentials) -> None:
     """Give an ONLINE server the settings of the configured members, and remove its record.
 
-    Another recorded server is not a source, even if it is the primary, unless the cluster has no other kind.
+    If it still differs, the record names the differences instead, so that the run can finish its other work before
+    it reports them. Another recorded server is not a source, even if it is the primary, unless the cluster has no
+    other kind.
     """
     cluster = kube.cluster(topology.cluster)
     others = {pod_name(cluster.name, ordinal) for ordinal in range(cluster.server_count)} - {pod}
@@ -62,9 +73,36 @@ def configure_server(kube: Kube, topology: Topology, pod: str, credentials: Cred
         )
     involved = {pod, *(configured or others)}
     group = replace(topology, members=tuple(member for member in topology.members if member.pod in involved))
-    inherit_configuration(group, pod, credentials)
+    differing = inherit_configuration(group, pod, credentials, recorded_differences(cluster).get(pod, ()))
     copy_partial_revokes(group, pod, credentials)
-    kube.annotate(CLUSTERS, cluster.name, {unconfigured_annotation(pod): None})
+    record = difference_record(differing) if differing else None
+    kube.annotate(CLUSTERS, cluster.name, {unconfigured_annotation(pod): record})
+
+
+def take_differences(cluster: ClusterHandle) -> list[str]:
+    """Return what `configure_server` could not match, offer the cure, and remove the records."""
+    resource = cluster.read()
+    if not (differences := recorded_differences(resource)):
+        return []
+    needs_outage = resource.server_count < 3
+    reason = "A restart applies the settings that are read only at startup."
+    if needs_outage:
+        reason += " With fewer than three servers, a failure during it stops the cluster."
+    offer(
+        submit("rolling-restart", reason, Risk.DOWNTIME, cluster=cluster.name, allow_outage=needs_outage or None),
+        check_cluster(cluster.name, "This shows the differences that remain."),
+    )
+    cluster.kube.annotate(CLUSTERS, cluster.name, dict.fromkeys(map(unconfigured_annotation, differences)))
+    return [f"{name} on {pod}" for pod, names in differences.items() for name in names]
+
+
+def require_no_differences(cluster: ClusterHandle) -> None:
+    """Raise Incomplete if a server that the run has configured still differs from the members."""
+    if differences := take_differences(cluster):
+        raise Incomplete(
+            f"The new servers of {cluster} have joined, but differ from the other members: {join_names(differences)}. "
+            "The cluster may behave differently after a failover. Run rolling-restart, and then check-cluster."
+        )
 
 
 @contextmanager

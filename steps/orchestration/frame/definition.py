@@ -51,6 +51,7 @@ class ChangeDefinition[Options: TargetOptions, Outputs, Found](ABC):
         records_start: Whether a runbook without `cluster_lock` records that it began, for a later attempt's summary.
         has_own_lock: Whether a runbook without `cluster_lock` guards a switch with a lock of its own. The frame then
             keeps the run's history, and `may_have_changed` must recognize an earlier attempt.
+        adds_servers: Whether the run configures new servers, and ends with exit code 40 if one still differs.
         adds_guard_events: Whether members that have joined get the event of the join guard.
         stop_reason: Returns the reason to stop after a SIGTERM, or an empty string.
         earlier: What earlier attempts did. The runner sets this and the following attributes.
@@ -63,6 +64,7 @@ class ChangeDefinition[Options: TargetOptions, Outputs, Found](ABC):
     polls_stop_reason: ClassVar[bool] = False
     always_asks: ClassVar[bool] = False
     records_start: ClassVar[bool] = False
+    adds_servers: ClassVar[bool] = False
     has_own_lock: ClassVar[bool] = False
     adds_guard_events = True
     earlier = EarlierAttempts()

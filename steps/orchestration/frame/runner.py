@@ -22,6 +22,7 @@ from steps.cluster.model.standby_role import role_of
 from steps.cluster.operations.event_handover import keeping_events
 from steps.cluster.operations.join_guard import guarding_joins
 from steps.cluster.operations.join_guard_event import update_guard_events
+from steps.cluster.operations.new_servers import require_no_differences
 from steps.cluster.operations.restarts.soundness import warn_of_unsound_members
 from steps.cluster.operations.standby_fence import changing_standby
 from steps.cluster.operations.switching.rules import LONG_PAUSE_SECONDS
@@ -175,6 +176,8 @@ class Runner[Outputs, Found]:
             warn_of_unsound_members(change.handle)
         if change.adds_guard_events:
             update_guard_events(change.handle)
+        if change.adds_servers:
+            require_no_differences(change.handle)
 
     @contextmanager
     def _locked(self, plan: Plan[Found]) -> Iterator[None]:

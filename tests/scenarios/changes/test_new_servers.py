@@ -102,3 +102,14 @@ def test_kept_volume_joins_after_a_rotation(platform: Platform, shop: str) -> No
     platform.succeeds("scale-cluster", cluster=shop, servers=1)
     platform.succeeds("scale-cluster", cluster=shop, servers=2, timeout_seconds=240)
     assert zones(platform, shop) == [ZONE, ZONE]
+
+
+@pytest.mark.parametrize("runbook", ["scale-cluster", "deploy-cluster"])
+def test_server_that_still_differs_fails_its_run(platform: Platform, shop: str, runbook: str) -> None:
+    on_servers(platform, shop, "SET PERSIST_ONLY ft_min_word_len = 2")
+    platform.succeeds("rolling-restart", cluster=shop, allow_outage="true", measure="false")
+    run = platform.run(runbook, cluster=shop, servers=2)
+    assert run.phase == "Failed" and f"ft_min_word_len on {shop}-1" in platform.logs(run)
+    assert topology(platform, shop).is_whole
+    assert platform.follow(run.next[0]).phase == "Succeeded"
+    assert on_servers(platform, shop, "SELECT @@ft_min_word_len") == [[(2,)], [(2,)]]

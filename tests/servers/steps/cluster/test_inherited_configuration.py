@@ -7,10 +7,11 @@ from steps.cluster.health.finding import OK
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.unconfigured import ADDED, unconfigured_annotation, unconfigured_servers
 from steps.cluster.operations.inherited_config import inherit_configuration
-from steps.cluster.operations.new_servers import configure_server
+from steps.cluster.operations.new_servers import configure_server, require_no_differences
 from steps.cluster.state.facts.read_servers import PERSISTED_SQL, read_servers
 from steps.cluster.state.topology import read_topology, server_addresses
-from steps.core.caveats import take_caveats
+from steps.core.advice import take_offered
+from steps.core.errors import Incomplete
 from tests.help.backups.binlogs import sql
 from tests.help.cluster.group_cluster import make_cluster
 from tests.help.cluster.group_kubelet import leave
@@ -90,7 +91,7 @@ def test_returning_member_ends_with_the_values_of_the_others(own_group, kube):
         assert sorted(sql(back, statement)) == sorted(sql(old[0], statement))
 
 
-def test_setting_that_needs_a_restart_is_named(own_group, kube):
+def test_setting_that_needs_a_restart_fails_the_run(own_group, kube):
     back = own_group[2]
     sql(back, "SET PERSIST_ONLY ft_min_word_len = 2")
     leave(back)
@@ -98,7 +99,11 @@ def test_setting_that_needs_a_restart_is_named(own_group, kube):
     back.wait()
     back.join()
     eventually(lambda: read_topology(ClusterHandle(kube, "demo")).is_whole)
-    take_caveats()
-    assert inherit_configuration(read_topology(ClusterHandle(kube, "demo")), "demo-2", ROOT) == ["ft_min_word_len"]
-    [caveat] = take_caveats()
-    assert "ft_min_word_len" in caveat.reason and "ft_min_word_len" not in dict(sql(back, PERSISTED_SQL))
+    take_offered()
+    cluster = ClusterHandle(kube, "demo")
+    for _ in range(2):  # A second attempt must find the difference, although no server persists the variable now.
+        configure_server(kube, read_topology(cluster), "demo-2", ROOT)
+    with pytest.raises(Incomplete, match="ft_min_word_len on demo-2"):
+        require_no_differences(cluster)
+    assert take_offered()[0].runbook == "rolling-restart"
+    assert "ft_min_word_len" not in dict(sql(back, PERSISTED_SQL)) and not unconfigured_servers(cluster.read())
