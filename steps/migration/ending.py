@@ -16,7 +16,7 @@ from steps.cluster.locks.record import ClusterLock, read_annotation
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.handle import ClusterHandle
-from steps.cluster.model.move_record import Move, Phase, active_move, last_move, update
+from steps.cluster.model.move_record import Move, Phase, last_move, readable_move, update
 from steps.cluster.state.move_channel import CHANNEL
 from steps.cluster.state.restores.recovery import remove_channel
 from steps.cluster.state.topology import Topology, read_topology, server_addresses
@@ -115,7 +115,7 @@ def open_cluster(kube: Kube, move: Move, primary: Target) -> Move:
 def settle(kube: Kube, cluster: str, lock: ClusterLock | None = None) -> str:
     """Revert an unfinished cut-over before its point of no return, or else complete it. Return the result."""
     resource = kube.find_cluster(cluster)
-    move = resource and active_move(resource)
+    move = resource and readable_move(resource)  # A lock that waited for a damaged record would block repairs.
     if not move or not move.is_cutting_over or (lock and lock.workflow != move.run):
         return ""
     if move.phase == Phase.OPENING:

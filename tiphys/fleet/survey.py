@@ -14,7 +14,7 @@ from steps.clients.kube.pods import name_of
 from steps.cluster.health.declared import judge_declaration
 from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, health
 from steps.cluster.health.standby import judge_role
-from steps.cluster.model.move_record import Phase, active_move
+from steps.cluster.model.move_record import Phase, readable_move
 from steps.cluster.model.policy.backup_schedule import schedule_of
 from steps.cluster.model.policy.declared import CONFIG_MAP
 from steps.cluster.model.resource import Cluster
@@ -153,7 +153,7 @@ def _local_row(namespace: Namespace, name: str, resource: Object | None, buckets
         row.version = row.resource.version or namespace.find_version(name)
         _add_schedules(row, row.resource, namespace, now)
         _add_role(row, row.resource, now)
-        if move := active_move(Cluster(resource)):
+        if (move := readable_move(Cluster(resource))) and move.phase != Phase.DONE:
             is_measured = move.phase == Phase.FOLLOWING and move.status
             row.move = {"phase": move.phase, "lag": move.lag if is_measured else None, "at": move.status_at or None}
             row.notes.append(f"{move.status}, as of {move.status_at}" if is_measured else f"its move is {move.phase}")

@@ -3,7 +3,7 @@
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, unknown
 from steps.cluster.locks.record import read_annotation
-from steps.cluster.model.move_record import Phase, active_move
+from steps.cluster.model.move_record import ANNOTATION, DamagedMove, Phase, active_move
 from steps.cluster.state.move_channel import read_status
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.errors import StepError
@@ -13,9 +13,15 @@ LAG_WARNING_SECONDS = 300
 
 def check_move(snapshot: ClusterSnapshot, credentials: Credentials, timeout: float) -> list[Finding]:
     """Return the finding about a cluster's move, if it has one."""
-    move, primary = active_move(snapshot.cluster), snapshot.topology.primary
+    try:
+        move = active_move(snapshot.cluster)
+    except DamagedMove as error:
+        seen = f"the annotation {ANNOTATION} is damaged"
+        impact = "restores and planned changes are refused, and reap cannot finish a cut-over"
+        return [Finding("move", WARNING, seen, impact, advice=error.advice)]
     if move is None:
         return []
+    primary = snapshot.topology.primary
     name, impact = move.cluster, "the copy gets older, and must be repeated if the source's binlogs expire"
     if move.is_cutting_over:
         severity = WARNING if read_annotation(snapshot.cluster) else CRITICAL

@@ -6,9 +6,8 @@ has released the lock. Runs are identified by UID, because a later run can have 
 
 import json
 import os
-from contextlib import suppress
 from dataclasses import asdict, dataclass, field
-from typing import Any
+from typing import Any, Self
 
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.retry import retry_on_conflict
@@ -17,7 +16,8 @@ from steps.cluster.locks import cluster_lock
 from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
-from steps.core.errors import StepError
+from steps.core.advice import manual
+from steps.core.errors import Refused, StepError
 
 ANNOTATION = "tiphys.dev/past-runs"
 
@@ -37,8 +37,21 @@ class PastRun:
     state: dict[str, Any] = field(default_factory=dict)
 
 
+class DamagedPastRuns(Refused):
+    """The annotation cannot be read, so any run may already have made its change."""
+
+    @classmethod
+    def of(cls, cluster: Cluster) -> Self:
+        seen = (
+            f"The annotation {ANNOTATION} of {cluster.name} is damaged, so this run could repeat a fault or a change."
+        )
+        command = f"kubectl annotate innodbcluster {cluster.name} -n {cluster.namespace} {ANNOTATION}-"
+        action = "Remove it, and submit a new run instead of retrying an earlier one"
+        return cls(f"{seen} {action}.", advice=[manual(f"{action}:\n{command}", seen)])
+
+
 def find(kube: Kube, cluster: Cluster, workflow: str) -> PastRun | None:
-    """Return the record that an earlier attempt of this run has written."""
+    """Return the record that an earlier attempt of this run has written. Raise DamagedPastRuns if that is unknown."""
     records = _read(cluster)
     return records.get(_uid_of(kube, workflow)) if records else None
 
@@ -74,10 +87,19 @@ def add(cluster: ClusterHandle, run: PastRun, *, needs_lock: bool = False) -> bo
 
 
 def _read(cluster: Cluster) -> dict[str, PastRun]:
-    with suppress(ValueError, TypeError, AttributeError):  # The annotation was edited.
+    try:
         stored = json.loads(cluster.annotations.get(ANNOTATION, "{}"))
-        return {uid: PastRun(**values) for uid, values in stored.items()}
-    return {}
+        return {uid: _parse(values) for uid, values in stored.items()}
+    except (ValueError, TypeError, KeyError, AttributeError) as error:
+        raise DamagedPastRuns.of(cluster) from error
+
+
+def _parse(values: dict[str, Any]) -> PastRun:
+    """Ignore the fields that a later release has added."""
+    run = PastRun(workflow=values["workflow"], operation=values["operation"], at=values["at"], state=values["state"])
+    if not (isinstance(run.workflow, str) and isinstance(run.state, dict)):
+        raise TypeError("workflow must be a string, and state an object")
+    return run
 
 
 def _uid_of(kube: Kube, workflow: str) -> str:

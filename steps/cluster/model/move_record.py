@@ -2,9 +2,11 @@
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from contextlib import suppress
+from dataclasses import asdict, dataclass, field, fields, replace
 from enum import StrEnum
-from typing import Any
+from types import UnionType
+from typing import Any, Self, get_origin
 
 from steps.clients.kube.retry import retry_on_conflict
 from steps.cluster.model.client import Kube
@@ -12,6 +14,7 @@ from steps.cluster.model.resource import Cluster
 from steps.core.advice import Advice, Risk, manual
 from steps.core.errors import Refused, StepError
 from steps.core.submission import submit
+from steps.core.text import sentence
 
 ANNOTATION = "tiphys.dev/move"
 
@@ -122,18 +125,72 @@ class Move:
         return submit("migrate-in", reason, Risk.DATA_LOSS, cluster=self.cluster, source=self.secret, start_over=True)
 
 
+_JSON_TYPES: dict[object, type | UnionType] = {
+    str: str,
+    bool: int,
+    int: int,
+    float: int | float,
+    UnionType: int | float | None,
+    Sequence: list,
+    Mapping: dict,
+}
+"""The JSON type for each type of a field of `Move`."""
+
+
+class DamagedMove(Refused):
+    """The record cannot be read, so the cluster may be in any phase of a move."""
+
+    @classmethod
+    def of(cls, cluster: Cluster) -> Self:
+        seen = f"the annotation {ANNOTATION} of {cluster.name} is damaged, so a move into it may be unfinished"
+        action = (
+            "Put the original value back. Otherwise, make sure that the cluster no longer replicates from a source, "
+            "and that the applications can write to only one of the two. Then remove the record:\n"
+            f"kubectl annotate innodbcluster {cluster.name} -n {cluster.namespace} {ANNOTATION}-"
+        )
+        return cls.because([f"{seen}: correct or remove it"], advice=[manual(action, sentence(seen))])
+
+
 def last_move(cluster: Cluster) -> Move | None:
-    """Return a cluster's move, even if it has ended."""
-    try:
-        move = Move(**json.loads(cluster.annotations[ANNOTATION]))
-    except KeyError, ValueError, TypeError:
+    """Return a cluster's move, even if it has ended. Raise DamagedMove if the record cannot be read."""
+    if ANNOTATION not in cluster.annotations:
         return None
+    try:
+        move = _parse(cluster.annotations[ANNOTATION])
+    except (ValueError, TypeError, RecursionError) as error:
+        raise DamagedMove.of(cluster) from error
     return move if move.uid == cluster.uid else None
 
 
+def _parse(text: str) -> Move:
+    """Ignore the fields that a later release has added."""
+    stored = dict(json.loads(text))
+    types = {each.name: _JSON_TYPES[get_origin(each.type) or each.type] for each in fields(Move) if each.name in stored}
+    if wrong := [name for name, expected in types.items() if not isinstance(stored[name], expected)]:
+        raise TypeError(f"{wrong[0]} has the wrong type")
+    move = Move(**{name: stored[name] for name in types})
+    Phase(move.phase)
+    return move
+
+
+def readable_move(cluster: Cluster) -> Move | None:
+    """Like `last_move`, but ignore a damaged record. This is for repairs and listings, never for a guard."""
+    with suppress(DamagedMove):
+        return last_move(cluster)
+    return None
+
+
 def active_move(cluster: Cluster) -> Move | None:
+    """Return a cluster's move unless it has ended. Raise DamagedMove if the record cannot be read."""
     move = last_move(cluster)
     return move if move and move.phase != Phase.DONE else None
+
+
+def may_be_moving(cluster: Cluster) -> bool:
+    try:
+        return active_move(cluster) is not None
+    except DamagedMove:
+        return True
 
 
 def store(kube: Kube, cluster: Cluster, move: Move | None) -> None:
@@ -158,7 +215,10 @@ def update(kube: Kube, move: Move, **changes: Any) -> Move:
 
 def move_refusals(cluster: Cluster, *, changes_data: bool) -> tuple[list[str], list[Advice]]:
     """Return the reason and the advice for refusing a runbook that changes data, or that disrupts servers."""
-    move = active_move(cluster)
+    try:
+        move = active_move(cluster)
+    except DamagedMove as error:
+        return [error.plain_message.rstrip(".")], error.advice
     if not move or (move.phase == Phase.PAUSED and not changes_data):
         return [], []
     reason = f"{move.cluster} is moving in from the server in Secret {move.secret}, and this runbook would"

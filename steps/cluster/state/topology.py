@@ -147,6 +147,7 @@ class Topology:
         views: Each server's own view, by pod name.
         unreachable: The error for each pod that did not report a view. A type such as `Saturated` gives the cause.
         different_rows: The pods in which compare-members has found rows that differ from the primary's.
+        has_damaged_comparison: Whether the record of those pods cannot be read.
     """
 
     cluster: str
@@ -157,6 +158,7 @@ class Topology:
     views: Mapping[str, View] = field(default_factory=dict)
     unreachable: Mapping[str, str] = field(default_factory=dict)
     different_rows: tuple[str, ...] = ()
+    has_damaged_comparison: bool = False
 
     @property
     def online(self) -> int:
@@ -334,9 +336,11 @@ class DifferentRows:
     @classmethod
     def of(cls, cluster: Cluster) -> DifferentRows:
         try:
-            return cls(**json.loads(cluster.annotations.get(DIFFERENT_ROWS, "{}")))
-        except ValueError, TypeError:
-            return cls()
+            stored = json.loads(cluster.annotations.get(DIFFERENT_ROWS, "{}"))
+            rows = cls(**{name: value for name, value in stored.items() if name in cls.__dataclass_fields__})
+            return replace(rows, servers=dict(rows.servers.items()), since=float(rows.since))
+        except ValueError, TypeError, AttributeError:
+            return _DamagedDifferentRows()
 
     def mark(self, topology: Topology) -> Topology:
         return replace(topology, different_rows=tuple(self.pods(topology)))
@@ -349,6 +353,13 @@ class DifferentRows:
         """Return the responding pods whose rows are known to differ from those of the current primary."""
         side = self.includes_primary(topology)
         return sorted(pod for pod, view in topology.views.items() if self.servers.get(view.own_id, side) != side)
+
+
+class _DamagedDifferentRows(DifferentRows):
+    """A record that cannot be read. compare-members stores one only if rows differ, but the members are unknown."""
+
+    def mark(self, topology: Topology) -> Topology:
+        return replace(topology, has_damaged_comparison=True)
 
 
 def query_view(connection: Connection) -> View:

@@ -62,7 +62,14 @@ def _restore_record(change: _Change) -> str:
     if not _has_record(change):
         return ""
     resource = change.handle.read()
-    if (record := past_runs.find(change.kube, resource, change.run_name)) is None:
+    try:
+        record = past_runs.find(change.kube, resource, change.run_name)
+    except past_runs.DamagedPastRuns:
+        # A repair must not wait for a person, and an attempt that still has its lock resumes from that.
+        if change.declaration.cures or change.interrupted:
+            return ""
+        raise
+    if record is None:
         return ""
     if record.state and cluster_lock.read(resource) is None:
         lock = ClusterLock(change.workflow, record.operation, record.at, record.state)

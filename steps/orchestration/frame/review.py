@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Any
 
 from steps.cluster.health.primary_state import primary_state_warnings
-from steps.cluster.model.move_record import active_move, move_refusals
+from steps.cluster.model.move_record import may_be_moving, move_refusals
 from steps.cluster.operations.switching.review import review_switch
 from steps.cluster.operations.switching.rules import SwitchRules
 from steps.core.blocker import cures
@@ -50,7 +50,7 @@ def _reviewed_for_start[Found](change: _Change[Found], plan: Plan[Found]) -> Pla
 def _disturbs_move[Found](change: _Change[Found]) -> bool:
     """Return whether the planned change must wait for a move from another server. A repair never has to."""
     rules = change.declaration
-    if rules.during_move or not (rules.moves_primary or "data" in rules.changes) or not active_move(change.resource):
+    if rules.during_move or not (rules.moves_primary or "data" in rules.changes) or not may_be_moving(change.resource):
         return False
     return not rules.cures or change.snapshot.topology.is_whole
 

@@ -16,7 +16,7 @@ from steps.clients.mysql.held_gtids import executed
 from steps.clients.mysql.tls import UnverifiedPeer
 from steps.cluster.locks import multi_primary
 from steps.cluster.model.handle import ClusterHandle
-from steps.cluster.model.move_record import last_move
+from steps.cluster.model.move_record import readable_move
 from steps.cluster.model.operator.registered import INSTANCES_SQL
 from steps.cluster.model.spec.innodbcluster import pod_name
 from steps.cluster.model.standby_role import role_of
@@ -117,7 +117,7 @@ class Surveyor:
             nodes_ready=nodes is not None and not any(nodes.values()),
             multi_primary=multi_primary.read(resource) is not None,
             archived=self._archived,
-            move_uuids=(move.id, move.server) if (move := last_move(resource)) else (),
+            move_uuids=(move.id, move.server) if (move := readable_move(resource)) else (),
         )
         return self._with_comparisons(survey if role_of(resource).is_primary else as_standby(survey))
 

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from steps.clients.mysql.connection import Connection, query
 from steps.cluster.locks.history import HistoryStore
 from steps.cluster.model.handle import ClusterHandle
-from steps.cluster.model.move_record import active_move
+from steps.cluster.model.move_record import may_be_moving
 from steps.cluster.operations.switching.action import GroupAction
 from steps.cluster.operations.switching.candidates import Candidates
 from steps.cluster.operations.switching.rules import SwitchRules
@@ -61,7 +61,7 @@ def move_primary(
 
     def call(connection: Connection) -> None:
         log("primary-switch-started", cluster=cluster.name, old=old_primary.pod, new=candidates.chosen.pod)
-        if active_move(snapshot.cluster):
+        if may_be_moving(snapshot.cluster):
             remove_channel(connection, MOVE_CHANNEL)  # It would block the switch. migrate-in can create it again.
         function = "group_replication_set_as_primary(%s, %s)" if limit else "group_replication_set_as_primary(%s)"
         query(connection, f"SELECT {function}", [candidates.chosen.id, *limit])

@@ -17,7 +17,7 @@ from steps.cluster.state.divergence import compare_members
 from steps.cluster.state.facts.read_facts import beyond_primary
 from steps.cluster.state.join_guard import LAST_CERTIFIED_SQL
 from steps.cluster.state.login import find_login
-from steps.cluster.state.topology import Member, Topology, executed_gtids, read_topology
+from steps.cluster.state.topology import DIFFERENT_ROWS, Member, Topology, executed_gtids, read_topology
 from steps.core import advice
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -42,6 +42,8 @@ def unsound_members(topology: Topology, credentials: Credentials, accepted: Coll
             return "has rows that differ from the primary's, as compare-members found"
         others = [other for other in references if other.id != member.id]
         needs_proof = UNCOMPARED not in accepted and member.pod in topology.views
+        if topology.has_damaged_comparison and needs_proof and member in topology.secondaries and topology.primary:
+            return f"may have different rows, because the annotation {DIFFERENT_ROWS} is damaged (run compare-members)"
         results = [_difference(topology, member, other, credentials, needs_proof=needs_proof) for other in others]
         differences = list(filter(None, results))
         return differences[0] if 2 * len(differences) > len(others) else ""

@@ -104,3 +104,18 @@ def test_exit_handler_publishes_the_same_verdict(kube, own_moto_bucket, monkeypa
     error, verdict = (VerdictAborted, "ABORTED") if is_uploaded else (VerdictInvalid, "INVALID")
     assert start().exit_code == error.exit_code
     assert late_report(own_moto_bucket, FOLDER, tmp_path).verdict == verdict
+
+
+@pytest.mark.variation
+def test_record_with_an_unknown_field_is_read_and_a_damaged_one_refuses(kube):
+    inject(kube)
+    stored = kube.cluster("demo").annotations[past_runs.ANNOTATION]
+    kube.annotate("innodbclusters", "demo", {past_runs.ANNOTATION: stored.replace('"at"', '"new": 1, "at"')})
+    assert past_runs.find(kube, kube.cluster("demo"), RUN).at == AT
+    kube.annotate("innodbclusters", "demo", {past_runs.ANNOTATION: stored[:-5]})
+    assert start().exit_code == past_runs.DamagedPastRuns.exit_code
+    with pytest.raises(past_runs.DamagedPastRuns) as error:
+        record(kube)
+    assert error.value.advice[0].manual.endswith(f"innodbcluster demo -n tiphys {past_runs.ANNOTATION}-")
+    kube.annotate("innodbclusters", "demo", {past_runs.ANNOTATION: None})
+    assert record(kube)

@@ -377,3 +377,14 @@ def test_member_whose_comparison_fails_is_promoted_only_on_request(kube, group, 
             planned()
     assert switch(dry_run=True, accept="uncompared").new_primary == "demo-1"
     advice.take_offered()
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("record", ['{"servers": {"', '{"servers": []}'])
+def test_damaged_record_of_different_rows_stops_a_switch(kube, group, request, record):
+    request.addfinalizer(lambda: kube.annotate("innodbclusters", "demo", {DIFFERENT_ROWS: None}))
+    kube.annotate("innodbclusters", "demo", {DIFFERENT_ROWS: record})
+    with pytest.raises(Refused, match="is damaged"):
+        switch("demo-1", dry_run=True)
+    kube.annotate("innodbclusters", "demo", {DIFFERENT_ROWS: json.dumps({"servers": {}, "added-later": 1})})
+    switch("demo-1", dry_run=True)
