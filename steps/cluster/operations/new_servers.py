@@ -84,12 +84,15 @@ def take_differences(cluster: ClusterHandle) -> list[str]:
     resource = cluster.read()
     if not (differences := recorded_differences(resource)):
         return []
-    needs_outage = resource.server_count < 3
     reason = "A restart applies the settings that are read only at startup."
-    if needs_outage:
+    options: dict[str, bool] = {}
+    if not resource.router_count:
+        options["measure"] = False  # The test clients need a Router.
+    if resource.server_count < 3:
+        options["allow_outage"] = True
         reason += " With fewer than three servers, a failure during it stops the cluster."
     offer(
-        submit("rolling-restart", reason, Risk.DOWNTIME, cluster=cluster.name, allow_outage=needs_outage or None),
+        submit("rolling-restart", reason, Risk.DOWNTIME, cluster=cluster.name, **options),
         check_cluster(cluster.name, "This shows the differences that remain."),
     )
     cluster.kube.annotate(CLUSTERS, cluster.name, dict.fromkeys(map(unconfigured_annotation, differences)))

@@ -111,5 +111,6 @@ def test_server_that_still_differs_fails_its_run(platform: Platform, shop: str, 
     run = platform.run(runbook, cluster=shop, servers=2)
     assert run.phase == "Failed" and f"ft_min_word_len on {shop}-1" in platform.logs(run)
     assert topology(platform, shop).is_whole
-    assert platform.follow(run.next[0]).phase == "Succeeded"
+    restart = platform.follow(run.next[0])
+    assert restart.phase == "Succeeded", platform.logs(restart)
     assert on_servers(platform, shop, "SELECT @@ft_min_word_len") == [[(2,)], [(2,)]]
