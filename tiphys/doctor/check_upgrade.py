@@ -15,7 +15,7 @@ from steps.clients.kube.pods import name_of
 from steps.clients.kube.port_forward import LOOPBACK, forward
 from steps.clients.mysql.connection import SERVER_PORT, session
 from steps.cluster.model.client import CLUSTER_LABEL
-from steps.cluster.model.move_record import active_move
+from steps.cluster.model.move_record import may_be_moving, readable_move
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused, StepError
 from steps.core.text import join_names
@@ -153,7 +153,7 @@ def _servers(upgrade: _Upgrade) -> Iterator[Finding]:
 
 
 def _moves(upgrade: _Upgrade) -> Iterator[Finding]:
-    for move in filter(None, map(active_move, upgrade.clusters())):
+    for move in filter(None, map(readable_move, filter(may_be_moving, upgrade.clusters()))):
         values = upgrade.kube.secret(move.secret)
         if not (values.get(AUTHORITY) or values.get(FINGERPRINT)):
             text = f"the move into {move.cluster} cannot continue, because its source cannot be verified"

@@ -30,6 +30,7 @@ from steps.backups.swap.staging import TemporaryNames, live_name, qualified, sta
 from steps.backups.swap.triggers import Trigger
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.cluster.model.application_account import import_definer
+from steps.cluster.state.group_mode import require_single_primary
 from steps.cluster.state.restores.scope import read_existing_objects
 from steps.cluster.state.restores.state import (
     DISCARDING,
@@ -99,8 +100,8 @@ def replace_tables(
         labels = {item.name for item in refused if item.kind == "trigger"}
         triggers = [item for item in swap_triggers.read_triggers(plan) if item.label not in labels]
         if state.phase == SWAP:
-            if not query(connection, "SELECT @@group_replication_single_primary_mode")[0][0]:
-                log("swap-in-multi-primary-mode", members=target.others)
+            if not restore_state.is_swapped(state, read_existing_objects(connection)):
+                require_single_primary(connection, target.cluster)
             if read_only := _read_only_schemas(connection, state):
                 with_short_locks(target, names.schemas, lambda worker: set_read_only(worker, read_only, is_on=False))
             swap = Swap(connection, state, plan, triggers, bool(hooks))

@@ -195,6 +195,7 @@ class _Found:
 
 class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
     declaration = RUNBOOK
+    adds_servers = True
     result = DeployClusterOutputs(
         change="", primary="", members_online=0, drills="", router_address="", seconds=0, summary=""
     )

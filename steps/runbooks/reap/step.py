@@ -28,7 +28,7 @@ from steps.cluster.model import client
 from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import BACKUPS_LABEL
-from steps.cluster.model.move_record import last_move
+from steps.cluster.model.move_record import readable_move
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.model.policy.declared import may_be_on, read_declarations
 from steps.cluster.model.resource import Cluster
@@ -343,7 +343,7 @@ class _Reaper:
                     journal.remove(self.kube, workflow)
 
     def maintain_moves(self) -> None:
-        for cluster in filter(last_move, self.found.clusters):
+        for cluster in filter(readable_move, self.found.clusters):
             with self.errors.collect(cluster=cluster.name, what="move"):
                 maintain(ClusterHandle(self.kube, cluster.name))
 

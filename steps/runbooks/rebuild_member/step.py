@@ -127,6 +127,7 @@ class Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
     """
 
     declaration = RUNBOOK
+    adds_servers = True
 
     def __init__(
         self, options: RebuildOptions, *, claim_uid: str = "", planned: GtidSet | None = None, seconds: int | None = 0

@@ -48,6 +48,7 @@ from steps.cluster.model.labels import MASKED_ANNOTATION, SCRATCH_LABEL
 from steps.cluster.model.move_record import require_no_move
 from steps.cluster.model.policy.expiry import set_expiry
 from steps.cluster.operations.join_guard_event import update_guard_events
+from steps.cluster.operations.new_servers import take_differences
 from steps.cluster.state.primary import primary_session
 from steps.core.declare import option_field, step
 from steps.core.documents import lookup
@@ -61,6 +62,7 @@ from steps.runbooks.restore.abandon import abandon_restores, plan_abandon
 from steps.runbooks.restore.choice import BackupChoice, require_approved
 from steps.runbooks.restore.clone_backup import finish_clone
 from steps.runbooks.restore.dry_run import plan_restore
+from steps.runbooks.restore.latest import check_latest
 from steps.runbooks.restore.next_steps import conclude
 from steps.runbooks.restore.options import BackupSelection
 from steps.runbooks.restore.result import (
@@ -167,7 +169,10 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
             if self.backup == "latest" and self.recovery_target and primary:
                 self.backup = begun_backup(primary) or self.backup
         may_be_physical = self.cloned or (self.create and self.is_read_only)
+        resolves_latest = self.backup == "latest"
         self.plan_recovery([self.backup] if may_be_physical else [], self.parameters)
+        if resolves_latest:
+            check_latest(self, self.parameters, physical=False)
 
     def plan(self) -> Plan[None]:
         """Check the restore and describe it. With `create`, find-backup has already checked the new cluster."""
@@ -263,6 +268,8 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         primary = self.primary()
         settings = self._settings() if self.create else {}
         differences = [f"setting {name}" for name in apply_settings(primary, settings)] if settings else []
+        if self.create:
+            differences += take_differences(self.handle)
         with primary.session() as connection:
             differences += absent_definers(connection, outputs.accounts_skipped)
             if self.entry and self.entry.omitted and not self.cloned:

@@ -115,6 +115,7 @@ class _Found:
 
 class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
     declaration = RUNBOOK
+    adds_servers = True
 
     def __init__(self, options: ScaleClusterOptions) -> None:
         super().__init__(options)
