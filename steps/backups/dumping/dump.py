@@ -12,6 +12,7 @@ from steps.backups.catalog.origin import OPERATOR_REQUESTS, origin_fields
 from steps.backups.documents import dumps
 from steps.backups.dump_format import ddl_writer, layout
 from steps.backups.dump_format.columns import decoders
+from steps.backups.dump_format.excluded_accounts import excluded_accounts, without_hashes
 from steps.backups.dump_format.freshness import Freshness
 from steps.backups.dump_format.histograms import read_histograms
 from steps.backups.dump_format.layout import BaseNames
@@ -262,10 +263,12 @@ def _write_definitions(
     put(layout.INSTANCE, _instance(snapshot, options, catalog, names, accounts))
     for name in (layout.INSTANCE_SQL, layout.POST_SQL):
         put(name, header.of().encode())
-    put(layout.USERS_SQL, ddl_writer.users(connection, header, accounts).encode())
+    users = ddl_writer.users(connection, header, accounts)
+    users, inexact = without_hashes(users, excluded_accounts(connection, options.selection))
+    put(layout.USERS_SQL, users.encode())
     histograms = read_histograms(connection) | options.histograms
     multifile = _has_libraries(catalog)
-    inexact = inexact_accounts(with_second_password(connection).intersection(accounts))
+    inexact += inexact_accounts(with_second_password(connection).intersection(accounts))
     for schema in catalog:
         _write_schema(put, connection, header, options, schema, names, multifile=multifile)
         for table in schema.tables:

@@ -14,6 +14,7 @@ from steps.backups.binlogs.archive.layout import Archive
 from steps.backups.catalog.model import Backup
 from steps.backups.comparison.checksums import checksum_again
 from steps.backups.comparison.differences import compare_inventories, describe_rows
+from steps.backups.comparison.excluded_logins import with_source_logins
 from steps.backups.comparison.inventory import ObjectName, TableVersion, read_inventory
 from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dump_format.server_schema import Selection
@@ -167,7 +168,9 @@ class SourceComparison:
         for connection in connections:
             query(connection, SESSION_SQL)
         copy = read_inventory(connections[0], self._selection)
+        copy, withheld = with_source_logins(copy, source.inventory) if self._backup.exclude else (copy, [])
         found = compare_inventories(source.inventory, copy, self._backup.omitted)
+        found.exceptions["Accounts of excluded data, which the backup has locked and without a password"] += withheld
         found.exceptions["The backup excludes these schemas and tables"] += self._backup.exclude
         for item in found.differences:
             self._differences.setdefault((item.kind, item.name, item.detail), item)

@@ -52,6 +52,8 @@ BEFORE_BACKUP = (
     "GRANT SELECT ON shop.gone TO app",
     "GRANT SELECT ON shop.logs TO app",
     "ALTER USER app IDENTIFIED BY 'second' RETAIN CURRENT PASSWORD",
+    "CREATE USER logger IDENTIFIED BY 'excluded', auditor IDENTIFIED BY 'excluded'",
+    "GRANT SELECT ON shop.logs TO logger, auditor",
     "DROP TABLE gone",
     "ALTER SCHEMA archive READ ONLY = 1",
 )
@@ -62,6 +64,7 @@ AFTER_BACKUP = (
     "CREATE PROCEDURE nothing() SELECT 1",
     "CREATE EVENT later ON SCHEDULE EVERY 1 YEAR STARTS '2037-01-01' DO SELECT 1",
     "CREATE USER clerk IDENTIFIED BY 'third'",
+    "ALTER USER auditor IDENTIFIED BY 'replayed'",
     "CREATE TABLE `a-ü` (id INT PRIMARY KEY, n INT)",
     "CREATE TABLE `b-ü` LIKE `a-ü`",
     "INSERT INTO `a-ü` VALUES (1, 1)",
