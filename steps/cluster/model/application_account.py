@@ -3,7 +3,7 @@
 import hashlib
 import json
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Set
 from dataclasses import dataclass, field
 from urllib.parse import quote, unquote
 
@@ -20,6 +20,7 @@ READ = {"SELECT", "SHOW VIEW"}
 WRITE = READ | {"INSERT", "UPDATE", "DELETE", "EXECUTE", "LOCK TABLES", "CREATE TEMPORARY TABLES"}
 DDL = {"CREATE", "ALTER", "DROP", "INDEX", "REFERENCES", "CREATE VIEW", "CREATE ROUTINE", "ALTER ROUTINE"}
 PRIVILEGES = {"owner": WRITE | DDL | {"EVENT", "TRIGGER"}, "write": WRITE, "read": READ}
+DEFAULT_ACCESS = "owner"
 IMPORT_DEFINER = "tiphys_definer_"
 MAX_PATTERN = 64
 """Maximum length of the name of a schema in a grant, including its backslashes."""
@@ -28,9 +29,10 @@ SELECT CAST(host AS CHAR), user_attributes ->> '$.metadata.tiphys.database',
   user_attributes ->> '$.metadata.tiphys.secret', CAST(authentication_string AS CHAR),
   user_attributes -> '$.additional_password' IS NOT NULL, COALESCE(user_attributes ->> '$.additional_password', ''),
   COALESCE(user_attributes ->> '$.metadata.tiphys.expires', ''),
-  account_locked = 'Y' AND user_attributes -> '$.metadata.{DEFINER_MARK}' IS NOT NULL
+  account_locked = 'Y' AND user_attributes -> '$.metadata.{DEFINER_MARK}' IS NOT NULL, account_locked = 'Y'
 FROM mysql.user WHERE user = %s
 """
+_GRANTS = "SELECT grantee, table_schema, privilege_type FROM information_schema.schema_privileges"
 
 
 @dataclass(frozen=True)
@@ -50,6 +52,7 @@ class Account:
     old_hash: str = field(default="", repr=False)
     expires: str = ""
     is_definer: bool = False
+    is_locked: bool = False
 
 
 def read_accounts(connection: Connection, user: str) -> list[Account]:
@@ -57,10 +60,24 @@ def read_accounts(connection: Connection, user: str) -> list[Account]:
     return [Account(host, unquote(database or ""), secret or "", *rest) for host, database, secret, *rest in rows]
 
 
+def read_grants(connection: Connection, user: str) -> set[tuple[str, str]]:
+    """Return the schema's name in the grant and the privilege, for each privilege of `user@%` on a schema."""
+    return {row[1:] for row in query(connection, _GRANTS) if row[0] == f"'{user}'@'%'"}
+
+
+def access_of(privileges: Set[str]) -> str:
+    """Return the value of `access` that gives exactly these privileges, or "custom"."""
+    return next((access for access, granted in PRIVILEGES.items() if granted == privileges), "custom")
+
+
+def escaped(schema: str) -> str:
+    return re.sub(r"([_%\\])", r"\\\1", schema)
+
+
 def grant_patterns(connection: Connection, schemas: Iterable[str]) -> list[str]:
     """Return for each schema the name in a grant that matches no other schema."""
     [(is_literal,)] = query(connection, "SELECT @@partial_revokes")
-    return [name if is_literal else re.sub(r"([_%\\])", r"\\\1", name) for name in schemas]
+    return [name if is_literal else escaped(name) for name in schemas]
 
 
 def service_host(cluster: str, namespace: str) -> str:

@@ -25,7 +25,7 @@ _MARKED_USERS = (
     "SELECT CAST(user AS CHAR) FROM mysql.user WHERE host = '%' AND user_attributes -> '$.metadata.tiphys' IS NOT NULL"
 )
 _MOST_SCHEMAS = 20
-"""Steps may not list Secrets. To find one without an account, they try the default names for this many schemas."""
+"""To find a Secret without an account, the default names of this many schemas are tried. Listing needs more rights."""
 
 
 @dataclass(frozen=True)
@@ -52,13 +52,19 @@ class ApplicationLogin:
         return [each for each in (self.account.hash, self.account.old_hash) if each]
 
 
+def marked_accounts(connection: Connection) -> dict[str, Account]:
+    """Return the accounts of `create-database` by user name."""
+    users = sorted(user for (user,) in query(connection, _MARKED_USERS))
+    return {user: each for user in users for each in read_accounts(connection, user) if each.host == "%"}
+
+
 def read_logins(cluster: ClusterHandle, connection: Connection) -> list[ApplicationLogin]:
     """Return the cluster's logins, except those that a run of `create-database` has not finished."""
-    marked = {user for (user,) in query(connection, _MARKED_USERS)}
+    marked = marked_accounts(connection)
     schemas = [name for (name,) in query(connection, "SHOW DATABASES") if name not in SYSTEM_SCHEMAS]
     guessed = {default_user(schema, access) for schema in schemas[:_MOST_SCHEMAS] for access in PRIVILEGES}
     logins = []
-    for user in sorted(marked | guessed):
+    for user in sorted(marked.keys() | guessed):
         account = next((each for each in read_accounts(connection, user) if each.host == "%"), Account())
         secret = find_secret(cluster, user, account.secret, has_account=user in marked)
         if secret and UNFINISHED not in Meta(secret).annotations:

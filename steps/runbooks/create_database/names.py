@@ -5,7 +5,7 @@ import re
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.connection import QUOTED_NAME, unquoted
 from steps.clients.mysql.name_pattern import NameList, split_patterns
-from steps.cluster.model.application_account import default_user
+from steps.cluster.model.application_account import DEFAULT_ACCESS, default_user
 from steps.cluster.state.operator.accounts import is_internal
 from steps.core.errors import BadParameters
 
@@ -16,11 +16,15 @@ class OneName(NameList):
     punctuation_hint = "Give one name. If it contains punctuation, quote it for MySQL and the shell, as in '`a.b`'"
 
 
-def database_names(text: str, access: str) -> list[str]:
+def database_names(text: str, access: str | None) -> list[str]:
     databases = [database_name(each) for each in split_patterns(text) or [text]]
-    if len(databases) > 1 and access != "read":
-        raise BadParameters(f"database: only access=read takes several. {OneName.punctuation_hint}.")
+    if len(databases) > 1 and access not in (None, "read"):
+        raise several_databases()
     return databases
+
+
+def several_databases() -> BadParameters:
+    return BadParameters(f"database: only access=read takes several. {OneName.punctuation_hint}.")
 
 
 def database_name(text: str) -> str:
@@ -30,8 +34,8 @@ def database_name(text: str) -> str:
     return name
 
 
-def user_name(text: str | None, database: str, access: str) -> str:
-    name = _parse("user", text, 32) if text else default_user(database, access)
+def user_name(text: str | None, database: str, access: str | None) -> str:
+    name = _parse("user", text, 32) if text else default_user(database, access or DEFAULT_ACCESS)
     if name == "root" or name.startswith("mysql.") or is_internal(name):
         raise BadParameters(f"{name} is a system account. Set user to another name.")
     return name

@@ -25,10 +25,11 @@ class CreateDatabaseOptions(shared.RunOptions):
     user: str | None = option_field(
         type=NAME, default=None, help="Account name. The default is DATABASE for an owner, and else DATABASE_ACCESS."
     )
-    access: str = option_field(
+    access: str | None = option_field(
         type=click.Choice(list(PRIVILEGES)),
-        default="owner",
-        help="Rights on the schema. `read` can select, `write` can also change rows, and `owner` also definitions.",
+        default=None,
+        help="Rights on the schema. `read` can select, `write` can also change rows, and `owner` also definitions. "
+        "If this is empty, an existing account keeps its rights, and a new one is an owner.",
     )
     secret: str | None = option_field(type=OBJECT_NAME, default=None, help="Secret name, by default CLUSTER-USER-db.")
     dry_run: bool = option_field(shared.dry_run)

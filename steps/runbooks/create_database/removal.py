@@ -10,7 +10,7 @@ from steps.cluster.state.application_login import find_secret
 from steps.cluster.state.primary import primary_session
 from steps.core.advice import Risk, offer
 from steps.core.errors import BadParameters, StepError
-from steps.orchestration.access import end_access, is_definer
+from steps.orchestration.access import end_access, is_definer, may_linger
 from steps.orchestration.frame.change import Change
 from steps.orchestration.frame.plan import Plan
 from steps.runbooks.create_database import names
@@ -40,10 +40,10 @@ class RemoveAccount(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Login]
         if hosts := [each.host for each in accounts if not each.secret or each.host != "%"]:
             return Plan(refusals=[f"create-database did not create {user}@{hosts[0]}, so it does not remove it"])
         stored = find_secret(self.handle, user, accounts[0].secret if accounts else options.secret or "")
-        if not (accounts or stored):
+        if not (accounts or stored or may_linger(self.handle, user)):
             return Plan(nothing_to_do=f"Nothing was changed. {self.cluster} has no login {user}.")
         login = _Login(user, name_of(stored) if stored else "")
-        actions = [f"lock {user}@%, and end its sessions on all members"]
+        actions = [f"lock {user}@%, and end its sessions on all servers"]
         actions += [f"delete Secret {login.secret}"] if stored else []
         actions += [f"keep {user}@% locked, because it defines views or programs" if stays else f"drop {user}@%"]
         if self.dry_run and not self.lock_refusals():

@@ -7,29 +7,36 @@ from urllib.parse import quote
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, Connection, query, quoted, session
 from steps.clients.mysql.password_hash import matches, new_hash
 from steps.cluster.health.secret_advice import APPLICATION, disagreement_advice, discard_advice
 from steps.cluster.model import options as shared
 from steps.cluster.model.application_account import (
     ACCOUNT,
+    DEFAULT_ACCESS,
     DEFINER_MARK,
     MAX_PATTERN,
     PRIVILEGES,
     READ,
     UNFINISHED,
     Account,
+    access_of,
     default_secret,
     digest,
     digest_secret,
+    escaped,
     grant_patterns,
     is_secret_of,
     read_accounts,
+    read_grants,
     secret_values,
     service_host,
 )
 from steps.cluster.model.policy.expiry import end_of
+from steps.cluster.model.removed_logins import removed_logins
 from steps.cluster.model.spec.innodbcluster import new_password
+from steps.cluster.state.application_login import find_secret
 from steps.cluster.state.operator.accounts import sql_command
 from steps.cluster.state.primary import primary_session
 from steps.core.advice import Advice, Risk, manual, offer
@@ -39,14 +46,13 @@ from steps.core.parameters import OBJECT_NAME
 from steps.core.submission import submit
 from steps.core.text import join_names, wrapped
 from steps.core.timestamps import parse_time
+from steps.orchestration.access import removal_advice
 from steps.orchestration.frame.change import Change
 from steps.orchestration.frame.plan import Plan
 from steps.runbooks.create_database import names
 from steps.runbooks.create_database.options import CreateDatabaseOptions, CreateDatabaseOutputs
 from steps.runbooks.create_database.removal import RemoveAccount
 from steps.runbooks.create_database.runbook import RUNBOOK
-
-_GRANTS = "SELECT grantee, table_schema, privilege_type FROM information_schema.schema_privileges"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -57,6 +63,7 @@ class _Found:
         pattern: The database's name in a grant.
         similar: The databases whose names differ from `database` at most in case.
         account: The first of the `accounts` with the user's name, or an empty one.
+        keeps_rights: Whether the account exists and `access` is omitted. `wanted` is then what it already has.
         stored: The Secret, if it exists.
         values: The content of the account's Secret, or only a new password.
         in_sync: Whether the account has `password`.
@@ -64,6 +71,7 @@ class _Found:
         is_definer: Whether the user is a locked definer, which becomes the login. `account` is then empty.
         is_reader: Whether the account has, and is to have, only read access.
         further: The further databases that a reader cannot read yet, each with its name in a grant.
+        ungranted: The databases on which the account has no privilege, except the one that it was created for.
         unknown: The further databases that do not exist.
         expires: The end of the requested `ttl`, or empty.
     """
@@ -76,6 +84,7 @@ class _Found:
     has_schema: bool
     accounts: Sequence[Account] = field(repr=False)
     account: Account = field(repr=False)
+    keeps_rights: bool
     wanted: Set[str]
     granted: Set[str]
     stored: Object | None = field(repr=False)
@@ -86,6 +95,7 @@ class _Found:
     is_definer: bool
     is_reader: bool
     further: Mapping[str, str]
+    ungranted: Sequence[str]
     unknown: Sequence[str]
     expires: str
 
@@ -95,7 +105,16 @@ class _Found:
 
     @property
     def needs_write_port(self) -> bool:
-        return self.wanted != READ and self.values.get("port") == str(ROUTER_RO_PORT)
+        return not self.keeps_rights and self.wanted != READ and self.values.get("port") == str(ROUTER_RO_PORT)
+
+    @property
+    def access(self) -> str:
+        return access_of(self.wanted)
+
+    @property
+    def needs_unlock(self) -> bool:
+        """Whether a removal or a restore has left the account locked. None of its passwords may work again."""
+        return self.is_definer or (bool(self.account.is_locked) and not self.in_sync)
 
 
 class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found]):
@@ -115,7 +134,7 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
             found = self._read(connection, databases)
         if reason := self._ownership_obstacle(found) or _grant_obstacle(found):
             return Plan(found=found, refusals=[reason])
-        if refused := self._password_refusal(found, primary.pod):
+        if refused := self._access_refusal(found) or self._password_refusal(found, primary.pod):
             return replace(refused, found=found)
         actions = self._missing_actions(found)
         if not actions:
@@ -139,12 +158,12 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
         user = names.user_name(self.options.user, database, self.options.access)
         schemas = [name for (name,) in query(connection, "SHOW DATABASES")]
         similar = [name for name in schemas if name.lower() == database.lower()]
-        grants = {row[1:] for row in query(connection, _GRANTS) if row[0] == f"'{user}'@'%'"}
+        grants = read_grants(connection, user)
         accounts = read_accounts(connection, user)
         is_definer = _is_plain_definer(connection, user, accounts, pattern)
         accounts = [] if is_definer else accounts
         account = accounts[0] if accounts else Account()
-        secret = self.options.secret or self._default_secret(user)
+        secret = self.options.secret or self._present_secret(user, account) or self._default_secret(user)
         stored = self.kube.find("secrets", secret)
         if stored and is_secret_of(stored, self.cluster, user):
             values = self.kube.secret(secret)
@@ -153,6 +172,15 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
             values = {"password": new_password()}
             unfinished = None
         password = values.get("password", "")
+        is_half_created = unfinished == digest("") and not grants
+        is_new = not (account.host or is_definer) or is_half_created
+        keeps_rights = not (self.options.access or is_new)
+        if further and is_new and not self.options.access:
+            raise names.several_databases()
+        unreadable = {
+            name: each for name, each in zip(further, patterns, strict=True) if (each, "SELECT") not in grants
+        }
+        held = {name: _held(grants, name) for name in (database, *further)}
         return _Found(
             database=database,
             pattern=pattern,
@@ -162,7 +190,8 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
             has_schema=database in similar,
             accounts=accounts,
             account=account,
-            wanted=PRIVILEGES[self.options.access],
+            keeps_rights=keeps_rights,
+            wanted=held[database] if keeps_rights else PRIVILEGES[self.options.access or DEFAULT_ACCESS],
             granted={privilege for schema, privilege in grants if schema == pattern},
             stored=stored,
             values=values,
@@ -170,13 +199,18 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
             in_sync=matches(account.hash, password),
             unfinished=unfinished,
             is_definer=is_definer,
-            is_reader=self.options.access == "read" and all(privilege in READ for _, privilege in grants),
-            further={
-                name: each for name, each in zip(further, patterns, strict=True) if (each, "SELECT") not in grants
-            },
+            is_reader=(keeps_rights or self.options.access == "read")
+            and all(privilege in READ for _, privilege in grants),
+            further={} if keeps_rights else unreadable,
+            ungranted=[name for name in held if not held[name] and name != account.database],
             unknown=[name for name in further if name not in schemas],
             expires=end_of(self.options.ttl, parse_time(account.expires)).isoformat() if self.options.ttl else "",
         )
+
+    def _present_secret(self, user: str, account: Account) -> str:
+        """Return the name of the Secret that the account records, if it exists for this cluster."""
+        stored = find_secret(self.handle, user, account.secret) if account.secret else None
+        return name_of(stored) if stored else ""
 
     def _default_secret(self, user: str) -> str:
         """Return the default name, or one with a digest if another account, such as my-app for my_app, has taken it."""
@@ -205,6 +239,27 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
             return f"{user} belongs to the database {min(others)}; set user to another name"
         return ""
 
+    def _access_refusal(self, found: _Found) -> Plan[_Found] | None:
+        """Refuse to give rights that the parameters do not ask for, and to revoke any."""
+        user = found.user
+        if found.keeps_rights and found.ungranted:
+            return _refusal(f"{user} has no rights on {join_names(found.ungranted)}; set access to give it some")
+        former = removed_logins(self.resource).get(user, DEFAULT_ACCESS)
+        if not (self.options.access or found.keeps_rights) and former != DEFAULT_ACCESS:
+            reason = f"{user} had {former} access and was removed; set access to create it again"
+            if former not in PRIVILEGES:
+                return _refusal(reason)
+            why = f"This creates {user} again, with a new password."
+            return _refusal(reason, shared.resubmit(RUNBOOK.name, self.options, why, access=former))
+        if not (extra := ", ".join(sorted(found.granted - found.wanted))):
+            return None
+        reason = f"{user} has {extra}, which this runbook never revokes"
+        if found.is_definer:
+            return _refusal(f"{reason}; set user to another name")
+        why = f"The clients of {user} lose their access. Then repeat this run, which creates it with a new password."
+        advice = removal_advice(self.cluster, user, found.account, why, Risk.DOWNTIME)
+        return _refusal(f"{reason}; remove the account first, or set user to another name", advice)
+
     def _password_refusal(self, found: _Found, primary: str) -> Plan[_Found] | None:
         user, secret, account = found.user, found.secret, found.account
         namespace = self.kube.namespace
@@ -217,7 +272,7 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
         if is_stale:
             ways = disagreement_advice(namespace, self.resource, APPLICATION + secret)
             return _refusal(f"Secret {secret} and MySQL disagree about the password of {user}", *ways)
-        if account.has_old and not found.in_sync:
+        if account.has_old and not (found.in_sync or found.needs_unlock):
             command = sql_command(namespace, primary, f"ALTER USER {quoted(user)}@`%` DISCARD OLD PASSWORD")
             action = f"If no client uses the older one, discard it and run this runbook again:\n{command}"
             advice = manual(action, "MySQL keeps at most two passwords.", Risk.DOWNTIME)
@@ -230,14 +285,14 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
             actions.append(f"create the database {found.database}")
         if not found.stored or found.unfinished:
             actions.append(f"store a generated password in Secret {found.secret}")
-        if found.is_definer:
-            actions.append(f"unlock the definer {found.user}@%, and give it that password")
+        if found.needs_unlock:
+            actions.append(f"unlock {found.user}@%, and give it only that password")
         elif not found.account.host:
             actions.append(f"create the account {found.user}@%")
         elif not found.in_sync:
             actions.append(f"add that password to {found.user}@%, and keep its current one")
         if found.wanted - found.granted:
-            actions.append(f"give {found.user}@% {self.options.access} access to {found.database}")
+            actions.append(f"give {found.user}@% {found.access} access to {found.database}")
         actions += [f"give {found.user}@% read access to {name}" for name in found.further]
         if found.needs_write_port:
             actions.append(f"change the port in Secret {found.secret} to {found.port}")
@@ -249,7 +304,7 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
         if found.has_schema:
             return []
         warnings = [f"The database {each} differs only in case." for each in found.similar]
-        if self.options.access != "owner":
+        if found.access != "owner":
             warnings.append(f"The database {found.database} does not exist, so it is created empty. Check its name.")
         return warnings
 
@@ -266,7 +321,6 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
             elif found.expires:
                 mark = json.dumps({"tiphys": {"expires": found.expires}})
                 query(connection, "ALTER USER %s@'%' ATTRIBUTE %s", [found.user, mark])
-            self.kube.annotate("secrets", found.secret, {UNFINISHED: None})
             if found.needs_write_port:
                 uri = found.values.get("uri", "").replace(f":{ROUTER_RO_PORT}/", f":{found.port}/", 1)
                 self.kube.patch("secrets", found.secret, {"stringData": {"port": found.port, "uri": uri}})
@@ -274,6 +328,7 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
             for pattern, privileges in missing.items():
                 if granted := ", ".join(sorted(privileges)):
                     query(connection, f"GRANT {granted} ON {quoted(pattern)}.* TO {quoted(found.user)}@'%'")
+        self.kube.annotate("secrets", found.secret, {UNFINISHED: None})
 
     def _create_secret(self, found: _Found) -> None:
         host = service_host(self.cluster, self.kube.namespace)
@@ -298,16 +353,22 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
                 f"{found.user} cannot log in: {error.__cause__}. Check it with SHOW CREATE USER."
             ) from error
         databases = join_names([found.database, *found.further])
-        text = f"{found.user}@% has {self.options.access} access to {databases}, and logged in through the Router."
+        text = f"{found.user}@% has {found.access} access to {databases}, and logged in through the Router."
         if expires := found.expires or found.account.expires:
             text += f" It will be removed after {expires}."
         created = "" if found.has_schema else f"The database {found.database} was created. "
         self.result = "\n".join([*wrapped(created + text), f"The connection details are in Secret {found.secret}."])
-        if found.account.has_old or (found.account.host and not found.in_sync):
+        has_two_passwords = found.account.has_old or (found.account.host and not found.in_sync)
+        if has_two_passwords and not found.needs_unlock:
             offer(discard_advice(self.resource, APPLICATION + found.secret))
 
     def outputs(self, summary: str, found: _Found | None) -> CreateDatabaseOutputs:
         return CreateDatabaseOutputs(summary=summary or self.result, secret=found.secret if found else "")
+
+
+def _held(grants: Set[tuple[str, str]], database: str) -> set[str]:
+    """Return the privileges on a database, also those from before `partial_revokes` was changed."""
+    return {privilege for schema, privilege in grants if schema in (database, escaped(database))}
 
 
 def _is_plain_definer(connection: Connection, user: str, accounts: Sequence[Account], pattern: str) -> bool:
@@ -322,9 +383,11 @@ def _is_plain_definer(connection: Connection, user: str, accounts: Sequence[Acco
 
 def _set_password(connection: Connection, found: _Found) -> None:
     verb = "ALTER" if found.account.host or found.is_definer else "CREATE"
-    clause = "RETAIN CURRENT PASSWORD" if found.account.host else "ACCOUNT UNLOCK"
+    clause = "RETAIN CURRENT PASSWORD" if found.account.host and not found.needs_unlock else "ACCOUNT UNLOCK"
+    if found.needs_unlock and found.account.has_old:
+        query(connection, "ALTER USER %s@'%' DISCARD OLD PASSWORD", [found.user])
     # Percent-encoding keeps quotes and backslashes out of the statement that MySQL rewrites for its log.
-    login = {"database": quote(found.database), "secret": found.secret}
+    login = {"database": quote(found.account.database or found.database), "secret": found.secret}
     login |= {"expires": found.expires} if found.expires else {}
     mark = json.dumps({"tiphys": login} | ({DEFINER_MARK: None} if found.is_definer else {}))
     sql = f"{verb} USER %s@'%' IDENTIFIED WITH caching_sha2_password AS %s {clause} ATTRIBUTE %s"
@@ -336,8 +399,6 @@ def _grant_obstacle(found: _Found) -> str:
         return f"there is no database {join_names(found.unknown)}; only the first one is created"
     if found.expires and found.account.host and not found.account.expires:
         return f"{found.user} exists, and only a new account can be made temporary; omit ttl, or set another user"
-    if extra := ", ".join(sorted(found.granted - found.wanted)):
-        return f"{found.user} has {extra}, which this runbook never revokes; set user to another name"
     if max(map(len, [found.pattern, *found.further.values()])) > MAX_PATTERN:
         return "a grant allows 64 characters, with _ and % counted twice; choose a shorter database name"
     return ""

@@ -12,6 +12,7 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import credentials_for
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
+from steps.cluster.operations.absent_servers import all_servers
 from steps.cluster.state.operator.accounts import pods_with_accounts
 from steps.cluster.state.primary import primary_session
 from steps.cluster.state.topology import Topology, read_views, server_addresses
@@ -64,8 +65,7 @@ class Servers:
         members = {*topology.views, *topology.unreachable}
         self._present = {name_of(pod) for pod in pods if is_ready(pod)} - members
         self._present |= topology.online_pods & set(topology.views)
-        expected = (f"{topology.cluster}-{number}" for number in range(topology.expected))
-        return sorted({*expected, *map(name_of, pods)} - self._present)
+        return sorted(all_servers(self._cluster).keys() - self._present)
 
     def read(self, user: str) -> dict[str, list[StoredAccount]]:
         """Return the accounts with this user name on each server, by pod name."""
@@ -97,8 +97,8 @@ class Servers:
     def discard_old(self, user: str) -> None:
         """Discard the secondary password of all of a user's hosts."""
         with primary_session(self._cluster.with_credentials(self.login)) as connection:
-            accounts = [(user, each.host) for each in _read(connection, user) if each.old]
-            _alter(connection, "%s@%s DISCARD OLD PASSWORD", accounts)
+            accounts = [(user, each.host) for each in read_stored(connection, user) if each.old]
+            alter_accounts(connection, "%s@%s DISCARD OLD PASSWORD", accounts)
         self._wait(user, lambda account: not account.old)
         log("password-discarded", user=user)
 
@@ -110,9 +110,9 @@ class Servers:
 
     def _set(self, user: str, password: str, retain: str) -> None:
         with primary_session(self._cluster.with_credentials(self.login)) as connection:
-            outdated = [each for each in _read(connection, user) if not matches(each.current, password)]
+            outdated = [each for each in read_stored(connection, user) if not matches(each.current, password)]
             accounts = [(user, each.host, each.plugin, hash_like(each.current, password)) for each in outdated]
-            _alter(connection, f"%s@%s IDENTIFIED WITH %s AS %s{retain}", accounts)
+            alter_accounts(connection, f"%s@%s IDENTIFIED WITH %s AS %s{retain}", accounts)
         if user == self.login.user:
             self._previous_login = self.login
             self.login = replace(self.login, password=password)
@@ -135,14 +135,14 @@ class Servers:
 
 def _read_as(login: Credentials, pod: str, address: str, user: str) -> list[StoredAccount]:
     with session(address, SERVER_PORT, login, what=pod) as connection:
-        return _read(connection, user)
+        return read_stored(connection, user)
 
 
-def _read(connection: Connection, user: str) -> list[StoredAccount]:
+def read_stored(connection: Connection, user: str) -> list[StoredAccount]:
     return [StoredAccount(user, *map(str, row)) for row in query(connection, _ACCOUNTS_SQL, [user])]
 
 
-def _alter(connection: Connection, clause: str, accounts: Sequence[Sequence[str]]) -> None:
+def alter_accounts(connection: Connection, clause: str, accounts: Sequence[Sequence[str]]) -> None:
     """Change several accounts atomically. IF EXISTS keeps a server without one of them from stopping replication."""
     if not accounts:
         return

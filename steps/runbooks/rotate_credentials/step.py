@@ -16,6 +16,7 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import new_password
+from steps.cluster.operations.absent_servers import not_everywhere
 from steps.cluster.operations.creation.old_volumes import kept_claims
 from steps.cluster.state.operator.accounts import ARCHIVER, account_for
 from steps.cluster.state.primary import primary_session
@@ -33,6 +34,7 @@ from steps.orchestration.diagnosis.follow_up import remaining_advice
 from steps.orchestration.frame.change import Change
 from steps.orchestration.frame.plan import Plan
 from steps.runbooks.rotate_credentials import plan as rules
+from steps.runbooks.rotate_credentials.absent import copy_passwords
 from steps.runbooks.rotate_credentials.plan import NEITHER, SECRET, SERVER, Action, Rotation
 from steps.runbooks.rotate_credentials.routers import restart_routers, router_problem
 from steps.runbooks.rotate_credentials.runbook import RUNBOOK
@@ -102,6 +104,7 @@ class _Found:
 
     actions: Sequence[tuple[Rotation, Action]]
     warnings: Sequence[str]
+    absent: Sequence[str]
 
 
 class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutputs, _Found]):
@@ -130,7 +133,9 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
         reasons = _cluster_refusals(snapshot)
         if reasons or self.lock_refusals():  # Another run may be changing the accounts.
             return Plan(refusals=reasons)
-        routers, absent = self.resource.router_count, ", ".join(servers.skip_absent(snapshot.topology))
+        routers = self.resource.router_count
+        absent_pods = servers.skip_absent(snapshot.topology)
+        absent = ", ".join(absent_pods)
         advice: list[Advice] = []
         chosen = []
         for account in accounts:
@@ -153,12 +158,12 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
             advice.append(shared.resubmit(RUNBOOK.name, options, why, Risk.DOWNTIME, allow_outage=True))
         if reasons:
             return Plan(refusals=reasons, advice=advice)
-        warnings = [f"{absent} will keep the previous passwords until ONLINE again."] if absent else []
-        warnings += _kept_volume_warnings(self.kube, self.resource) if OPERATOR in accounts else []
+        warnings = _kept_volume_warnings(self.kube, self.resource) if OPERATOR in accounts else []
         actions = [rules.describe(rotation, action, routers) for rotation, action in chosen]
+        actions += [f"{absent}: copy the passwords there, outside replication."] if absent else []
         log("plan-made", plan="\n".join(numbered(actions)), dry_run=self.dry_run)
         scope = [phrase for rotation, action in chosen for phrase in rules.scope(rotation, action, routers)]
-        found = _Found(actions=chosen, warnings=warnings)
+        found = _Found(actions=chosen, warnings=warnings, absent=absent_pods)
         return Plan(found=found, actions=actions, scope=scope, warnings=warnings, may_grow="the number of Routers")
 
     def refusal(self, plan: Plan[_Found], outputs: object) -> StepError:
@@ -178,6 +183,19 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
         if self.workflow and (own := take_offered()):
             # The rest of an incident is more urgent than the old password.
             offer(*remaining_advice(RUNBOOK.name, vars(self.options)), *own)
+        if found.absent:
+            self._reach_absent_servers(found)
+
+    def _reach_absent_servers(self, found: _Found) -> None:
+        secrets = [rotation.secret for rotation, _ in found.actions]
+        users = [secret.user for secret in secrets]
+        users += [ARCHIVER] if any(secret.account == ROOT for secret in secrets) else []
+        if failures := copy_passwords(self.handle.with_credentials(self.servers.login), found.absent, users):
+            why = "If a server answers again but cannot rejoin, this ends all previous passwords, also there."
+            later = [replace(discard_advice(self.resource, secret.account), reason=why) for secret in secrets]
+            error = not_everywhere(self.cluster, "the previous passwords may still work", failures, later)
+            self.lines += wrapped(str(error))
+            raise error
 
     def outputs(self, summary: str, found: _Found | None) -> RotateCredentialsOutputs:
         return RotateCredentialsOutputs(summary=summary or "\n".join(self.lines), next_command=self.next_command)
@@ -189,7 +207,7 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
             if not rotation.has_old:
                 return f"{rotation.names}: there is no old password."
             self._discard(rotation, secret.password)
-            return f"{rotation.names}: the old password is discarded on every server."
+            return f"{rotation.names}: the old password is discarded."
         password = secret.pending if action is Action.RESUME else secret.password
         if action is Action.GENERATE:
             password = new_password()

@@ -9,21 +9,26 @@ import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, query, quoted, session
 from steps.cluster.model.client import Kube
+from steps.cluster.model.removed_logins import ANNOTATION
 from steps.cluster.state.operator.accounts import ARCHIVER
 from steps.core import advice
-from steps.core.errors import BadParameters, Refused, StepError, Temporary
+from steps.core.errors import BadParameters, Incomplete, Refused, StepError, Temporary
+from steps.orchestration import access as removal
 from steps.runbooks.create_database import step
 from steps.runbooks.reap.step import reap
 from steps.runbooks.rotate_credentials import servers
 from steps.runbooks.rotate_credentials import step as rotation
 from tests.help import PROJECT
 from tests.help.advice import parse_command
+from tests.help.cluster.group_cluster import make_pod
 from tests.help.cluster.group_cluster import place as place  # Imported as a pytest fixture.
 from tests.help.killing import Killed
 from tests.help.local.apiserver import object_of
+from tests.help.mysql.absence import outside_group
 from tests.help.mysql.group import ROOT, THREE
+from tests.help.mysql.locked_login import can_log_in
 from tests.help.mysql.login import login_as
-from tests.help.mysql.login_loop import accepts, login_loop
+from tests.help.mysql.login_loop import login_loop
 from tests.help.scenarios.platform_run import wait_for
 
 pytestmark = pytest.mark.both_versions
@@ -47,7 +52,10 @@ def kube(place):
     accounts, schemas = set(sql(users)), set(sql("SHOW DATABASES"))
     operator = {"clusterAdminUsername": ROOT.user, "clusterAdminPassword": ROOT.password}
     place.create("secrets", object_of("Secret", "demo-privsecrets", stringData=operator))
+    if place.find("pods", "demo-reports-0"):
+        place.delete("pods", "demo-reports-0", grace_seconds=0)  # A removal fails while a read replica is down.
     yield place
+    place.patch_cluster("demo", {"metadata": {"annotations": {ANNOTATION: None}}, "spec": {"instances": 3}})
     for user, host in set(sql(users)) - accounts:
         sql(f"DROP USER {quoted(user)}@{quoted(host)}")
     for (schema,) in set(sql("SHOW DATABASES")) - schemas:
@@ -74,8 +82,8 @@ def rotate(**parameters):
 
 
 def follow(entry):
-    assert entry.runbook == "rotate-credentials"
-    return call(rotation.rotate_credentials, entry.parameters)
+    steps = {"rotate-credentials": rotation.rotate_credentials, "create-database": step.create_database}
+    return call(steps[entry.runbook], entry.parameters)
 
 
 def login(kube, name=SECRET):
@@ -88,7 +96,7 @@ def login(kube, name=SECRET):
 
 
 def works(credentials):
-    return accepts(THREE[0], credentials)
+    return can_log_in(THREE[0], credentials)
 
 
 def state(kube):
@@ -290,7 +298,7 @@ def test_rotation_keeps_the_application_logged_in_and_hides_passwords(kube, capf
 
 
 @pytest.mark.variation
-@pytest.mark.parametrize("point", [(rotation, "store_pending"), (servers, "_alter"), (rotation, "publish")])
+@pytest.mark.parametrize("point", [(rotation, "store_pending"), (servers, "alter_accounts"), (rotation, "publish")])
 def test_interrupted_rotation_resumes(kube, monkeypatch, point):
     create()
     old = login(kube)
@@ -358,3 +366,120 @@ def test_reap_removes_an_account_only_after_its_time(kube):
 
     wait_for(is_removed, "the removal", 30)
     assert not works(temporary) and works(login(kube, "demo-extended-db"))
+
+
+def grants(user):
+    return sql(f"SHOW GRANTS FOR {user}")
+
+
+@pytest.mark.slow
+def test_postponing_a_reader_keeps_its_rights_and_its_port(kube):
+    create(user="analyst", access="read", ttl="8h", secret="reports")
+    before = grants("analyst"), kube.secret("reports")
+    postponed = create(user="analyst", ttl="16h")
+    assert (grants("analyst"), kube.secret(postponed.secret)) == before and "has read access" in postponed.summary
+
+
+@pytest.mark.variation
+def test_omitted_access_adds_no_privilege_and_no_database(kube):
+    create()
+    sql(r"REVOKE DROP ON `my\_app`.* FROM my_app", "CREATE DATABASE a", "CREATE DATABASE b")
+    create(database="a,b", user="analyst", access="read")
+    before = grants("my_app"), grants("analyst")
+    for parameters in [{}, {"database": "b", "user": "analyst"}, {"database": "a,b", "user": "analyst"}]:
+        assert "Nothing was changed" in create(**parameters).summary
+    kube.delete("secrets", "demo-analyst-db")
+    assert kube.secret(create(database="a", user="analyst").secret)["port"] == "6447"
+    assert (grants("my_app"), grants("analyst")) == before
+    refused(kube, "has no rights on my_app", user="analyst")
+    refused(kube, "only access=read takes several", database="a,b", user="new")
+    create(access="owner")
+    assert grants("my_app") != before[0]
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("defines_view", [False, True])
+def test_reader_that_is_postponed_too_late_does_not_return_as_an_owner(kube, defines_view):
+    create(user="analyst", access="read", ttl="8h")
+    before = grants("analyst")
+    sql(f"CREATE DEFINER = {'analyst' if defines_view else 'CURRENT_USER'} VIEW my_app.v AS SELECT 1")
+    create(user="analyst", remove=True)
+    if defines_view:
+        create(user="analyst", ttl="16h")
+    else:
+        follow(*refused(kube, "had read access and was removed", user="analyst", ttl="16h"))
+    assert grants("analyst") == before and works(login(kube, "demo-analyst-db"))
+
+
+@pytest.mark.variation
+def test_advice_for_a_lower_access_leads_to_it(kube):
+    create()
+    owner = login(kube)
+    follow(*refused(kube, "never revokes", user="my_app", access="read"))
+    assert "has read access" in create(user="my_app", access="read").summary and not works(owner)
+
+
+@pytest.mark.variation
+def test_member_outside_the_group_loses_removed_logins_and_rejoins(kube, group):
+    names = ("removed", "expired", "dropped_earlier")
+    logins = [login(kube, create(user=name, access="read", ttl="1h").secret) for name in names]
+    with outside_group(group[2], group[0]):
+        sql("GRANT INSERT ON `my\\_app`.* TO removed")  # The member must still be able to apply this.
+        with pytest.raises(Temporary), session(THREE[2], SERVER_PORT, logins[0]) as connection:
+            create(user="removed", remove=True)
+            query(connection, "SELECT 1")
+        sql("""ALTER USER expired ATTRIBUTE '{"tiphys": {"expires": "2020-01-01T00:00:00+00:00"}}'""")
+        reap.function("tiphys")
+        sql("DROP USER dropped_earlier")
+        kube.delete("secrets", "demo-dropped-earlier-db")
+        create(user="dropped_earlier", remove=True)
+        assert not any(can_log_in(address, each) for address in THREE for each in logins)
+        assert "Nothing was changed" in create(user="misspelled", remove=True).summary
+    assert everywhere(f"SELECT COUNT(*) FROM mysql.user WHERE user IN {names}") == [[(0,)]] * 3
+
+
+@pytest.mark.variation
+def test_removal_and_expiry_fail_until_every_server_answers(kube):
+    logins = [login(kube, create(user=name, ttl="1h").secret) for name in ("removed", "first", "second")]
+    for name in ("first", "second"):
+        sql(f"""ALTER USER {name} ATTRIBUTE '{{"tiphys": {{"expires": "2020-01-01T00:00:00+00:00"}}}}'""")
+    kube.patch_cluster("demo", {"spec": {"instances": 4}})
+    with pytest.raises(Incomplete, match="removed may still log in on demo-3") as caught:
+        create(user="removed", remove=True)
+    with pytest.raises(Incomplete, match="first may still log in on demo-3"):
+        reap.function("tiphys")
+    assert not any(can_log_in(address, each) for address in THREE for each in logins)
+    assert not kube.find("secrets", "demo-removed-db") and caught.value.exit_code == 40
+    kube.patch_cluster("demo", {"spec": {"instances": 3}})
+    check, repeat = caught.value.advice
+    assert check.runbook == "check-cluster" and "can no longer log in" in follow(repeat).summary
+    reap.function("tiphys")
+    assert not sql("SELECT 1 FROM mysql.user WHERE user IN ('removed', 'first', 'second')")
+
+
+@pytest.mark.variation
+def test_removal_fails_while_a_member_has_not_applied_it(kube, monkeypatch):
+    monkeypatch.setattr(removal, "_APPLY_SECONDS", 1)
+    create()
+    removed = login(kube)
+    everywhere("DO 0")
+    with session(THREE[2], SERVER_PORT, ROOT) as blocker:
+        query(blocker, "FLUSH TABLES WITH READ LOCK")
+        with pytest.raises(Incomplete, match="demo-2: it has not applied"):
+            create(remove=True)
+    create()
+    assert works(login(kube)) and not works(removed)
+
+
+@pytest.mark.variation
+def test_read_replica_that_does_not_replicate_loses_a_removed_login(kube, standalone):
+    create()
+    removed = login(kube)
+    mark = """'{"tiphys": {"secret": "demo-my-app-db"}}'"""
+    sql(f"CREATE USER my_app IDENTIFIED BY '{removed.password}' ATTRIBUTE {mark}", address=standalone.address)
+    make_pod(kube, "demo-reports-0", standalone.address, "mysqld", "mysql", "node-0")
+    kube.label("pods", "demo-reports-0", {"mysql.oracle.com/instance-type": "read-replica"})
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(removal, "_APPLY_SECONDS", 5)
+        create(remove=True)
+    assert not can_log_in(standalone.address, removed)

@@ -18,7 +18,7 @@ from steps.cluster.state.cluster_set import ClusterSet
 from steps.cluster.state.operator.accounts import ARCHIVER, account_for
 from steps.cluster.state.waiting import read_cluster
 from steps.core import advice
-from steps.core.errors import Refused, Temporary, TimedOut
+from steps.core.errors import Incomplete, Refused, Temporary, TimedOut
 from steps.runbooks.archive_binlogs.step import create_account
 from steps.runbooks.rotate_credentials import servers, step
 from steps.runbooks.rotate_credentials.secret import ACCOUNTS, read_secret
@@ -28,6 +28,7 @@ from tests.help.cluster.group_cluster import make_pod, run
 from tests.help.drills.journal import make_book
 from tests.help.killing import Killed
 from tests.help.local.apiserver import ApiServer, object_of
+from tests.help.mysql.absence import outside_group
 from tests.help.mysql.group import ROOT, THREE, Server
 from tests.help.mysql.login import login_as
 from tests.help.mysql.login_loop import accepts, login_loop
@@ -126,7 +127,7 @@ def alter_user(group: list[Server], user: str, clause: str = "") -> Credentials:
 
 
 def interrupt(monkeypatch: pytest.MonkeyPatch, function: str, run_step: Callable[[], object]) -> None:
-    """Kill a run just after its first call of `store_pending` or `_alter`."""
+    """Kill a run just after its first call of `store_pending` or `alter_accounts`."""
     module = step if function == "store_pending" else servers
     change = getattr(module, function)
 
@@ -217,7 +218,7 @@ def test_check_reports_a_kept_root_password_and_its_advice_ends_it(kube):
 
 
 @pytest.mark.variation
-@pytest.mark.parametrize("function", ["store_pending", "_alter"])
+@pytest.mark.parametrize("function", ["store_pending", "alter_accounts"])
 @pytest.mark.parametrize("account", ACCOUNTS)
 def test_interrupted_rotation_resumes_without_a_question(kube, monkeypatch, account, function):
     old = login(kube, account)
@@ -227,7 +228,7 @@ def test_interrupted_rotation_resumes_without_a_question(kube, monkeypatch, acco
 
 
 @pytest.mark.variation
-@pytest.mark.parametrize("function", ["store_pending", "_alter"])
+@pytest.mark.parametrize("function", ["store_pending", "alter_accounts"])
 def test_interrupted_choice_resumes_although_only_the_operator_can_log_in(kube, group, monkeypatch, function):
     leaked = login(kube, "operator")
     alter_user(group, leaked.user, "RETAIN CURRENT PASSWORD")
@@ -241,7 +242,7 @@ def test_interrupted_choice_resumes_although_only_the_operator_can_log_in(kube, 
 @pytest.mark.variation
 @pytest.mark.parametrize("account", ACCOUNTS)
 def test_pending_password_that_was_replaced_is_not_restored(kube, group, monkeypatch, account):
-    interrupt(monkeypatch, "_alter", lambda: rotate(account, "killed"))
+    interrupt(monkeypatch, "alter_accounts", lambda: rotate(account, "killed"))
     secret = read_secret(kube, kube.cluster("demo"), account)
     alter_user(group, secret.user)
     kube.patch_cluster("demo", {"metadata": {"annotations": dict.fromkeys(kube.cluster("demo").annotations)}})
@@ -309,7 +310,7 @@ def test_run_resumes_after_a_kill_at_every_change(kube: Kube, monkeypatch: pytes
         return changed
 
     monkeypatch.setattr(Kube, "patch", kill_after(Kube.patch))
-    monkeypatch.setattr(servers, "_alter", kill_after(servers._alter))
+    monkeypatch.setattr(servers, "alter_accounts", kill_after(servers.alter_accounts))
     for changes in itertools.count(1):
         old, workflow = {account: login(kube, account) for account in ACCOUNTS}, next(RUNS)
         remaining[0] = changes
@@ -338,19 +339,37 @@ def test_secret_keeps_the_old_password_while_a_member_lags(kube: Kube, group: li
     assert login(kube, "root").password == pending and accepted_by(old) == 0
 
 
-@pytest.mark.soak
-def test_member_that_missed_a_rotation_gets_the_passwords_when_it_rejoins(kube, group):
-    old = [login(kube, "root"), login(kube, "router")]
-    old.append(alter_user(group, old[0].user))
-    run(group[2], "STOP GROUP_REPLICATION")
-    try:
-        assert "demo-2 will keep the previous" in follow(ways(kube, "root")["server"]).summary
-        rotate("router")
-        assert [accepted_by(login(kube, account)) for account in ACCOUNTS] == [3, 2, 2]
-    finally:
-        group[2].join()
-    sync(group)
-    assert [accepted_by(login(kube, account)) for account in ACCOUNTS] == [3, 3, 3] and not any(map(accepted_by, old))
+def hashes(server: Server) -> list[Any]:
+    return run(server, "SELECT user, host, authentication_string, user_attributes FROM mysql.user WHERE user = 'd''ba'")
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("keeps", [[False], [True], [False, True]], ids=str)
+def test_member_outside_the_group_gets_the_passwords_and_rejoins_with_the_same(kube, group, keeps):
+    leaked = [login(kube, "router"), account_for(login(kube, "root"), kube.cluster("demo").uid)]
+    with session(THREE[0], SERVER_PORT, ROOT) as connection:
+        create_account(connection, leaked[1])
+    with outside_group(group[2], group[0]):
+        for keep_old in keeps:
+            previous = login(kube, "root")
+            rotate("root,router", keep_old=keep_old)
+            assert accepted_by(previous) == (3 if keep_old else 0)
+            assert [accepted_by(login(kube, account)) for account in ACCOUNTS] == [3, 3, 3]
+        assert [accepted_by(each) for each in leaked] == [0, 3 if all(keeps) else 0]
+    assert hashes(group[2]) == hashes(group[0])
+
+
+@pytest.mark.variation
+def test_rotation_fails_without_a_server_and_its_advice_reaches_that_one_later(kube, group):
+    leaked = login(kube, "root")
+    with outside_group(group[2], group[0]):
+        kube.delete("pods", "demo-2", grace_seconds=0)
+        with pytest.raises(Incomplete, match="may still work on demo-2") as caught:
+            rotate("root")
+        assert accepted_by(leaked) == 1 and "the new password is in" in " ".join(caught.value.outputs.summary.split())
+        make_pod(kube, "demo-2", THREE[2], "mysqld", "mysql", "node-2")
+        follow(caught.value.advice[-1].command("tiphys"))
+        assert (accepted_by(leaked), accepted_by(login(kube, "root"))) == (0, 3)
 
 
 @pytest.mark.variation
@@ -359,8 +378,11 @@ def test_root_is_kept_if_it_is_the_only_login_for_an_absent_member(kube, group):
     kube.patch_cluster("demo", {"spec": {"instances": 4}})
     with pytest.raises(Refused, match="would miss a new root password"):
         rotate("root")
-    follow(ways(kube, "operator")["secret"])
-    assert "the new password is in" in " ".join(rotate("root").summary.split())
+    with pytest.raises(Incomplete):
+        follow(ways(kube, "operator")["secret"])
+    with pytest.raises(Incomplete):
+        rotate("root")
+    assert login(kube, "root").password != FIRST
 
 
 def test_cluster_without_a_group_is_refused(kube, fast_clock):
