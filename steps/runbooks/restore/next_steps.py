@@ -1,8 +1,9 @@
 """Checks a finished restore from the application's side, and gives the advice that follows from it."""
 
-import re
+from collections.abc import Sequence
 from dataclasses import replace
 
+from steps.backups.dump_format.ddl_writer import account_literal
 from steps.backups.loading.missing import MOST_NAMES
 from steps.backups.loading.rows import Target
 from steps.backups.restore_role import AUTO, RestoreRole, given_role
@@ -10,9 +11,8 @@ from steps.backups.restoring.load import RestoreOutputs
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.cluster.health.application_logins import judge_logins
 from steps.cluster.health.finding import advice_of
-from steps.cluster.model.application_account import PRIVILEGES
 from steps.cluster.model.handle import ClusterHandle
-from steps.cluster.state.application_login import ApplicationLogin, read_logins
+from steps.cluster.state.application_login import ApplicationLogin, marked_accounts, read_logins
 from steps.cluster.state.events import event_names, read_events
 from steps.cluster.state.function_calls import missing_call_warnings
 from steps.cluster.state.operator.accounts import is_internal, names_in_secrets, sql_command
@@ -22,13 +22,18 @@ from steps.core.advice import Advice, Risk, manual, offer
 from steps.core.log import log
 from steps.core.submission import submit
 from steps.core.text import join_names
-from steps.runbooks.restore.passwords import apply_secrets
-
-_GRANTS = "SELECT privilege_type FROM information_schema.schema_privileges WHERE grantee = %s"
+from steps.orchestration.access import login_parameters, removal_advice
+from steps.runbooks.restore.passwords import RestoredLogins
 
 
 def conclude(
-    cluster: ClusterHandle, primary: Target, outputs: RestoreOutputs, *, is_new: bool, has_replayed: bool
+    cluster: ClusterHandle,
+    primary: Target,
+    outputs: RestoreOutputs,
+    restored: RestoredLogins,
+    *,
+    is_new: bool,
+    has_replayed: bool,
 ) -> RestoreOutputs:
     """Set the applications' passwords, offer the advice, and return the outputs with what needs attention.
 
@@ -37,12 +42,10 @@ def conclude(
         has_replayed: Whether binlogs were replayed, which may have changed any account.
     """
     with primary.session() as connection:
-        logins = read_logins(cluster, connection)
         created = _application_accounts(cluster, connection, primary) if is_new else outputs.accounts_created
-        restored = [login for login in logins if f"'{login.user}'@'%'" in created and not login.account.is_definer]
-        if apply_secrets(cluster.kube, connection, logins if has_replayed else restored):
-            logins = read_logins(cluster, connection)
-        new_secrets = [_secret_advice(connection, cluster.name, login) for login in restored if not login.secret]
+        new_users = {user for user in marked_accounts(connection) if account_literal((user, "%")) in created}
+        restored.settle(connection, None if has_replayed else new_users)
+        logins = read_logins(cluster, connection)
         broken_programs = missing_call_warnings(connection)
     for warning in broken_programs:
         log("warning-given", message=warning)
@@ -50,14 +53,18 @@ def conclude(
     findings = judge_logins(cluster.read(), logins)
     for finding in findings:
         log("warning-given", message=f"{finding.seen}: {finding.means}.")
-    locked_out = [login.secret for login in logins if login.secret and (login.is_rejected or not login.account.host)]
+    locked = [login for login in logins if login.user in restored.locked]
+    rejected = [login for login in logins if login.is_rejected or not login.account.host or login in locked]
+    without_secret = [login for login in logins if not login.secret and (login.user in new_users or login in locked)]
     outputs = replace(
         outputs,
         accounts_created=_shortened(created),
         accounts_skipped=_shortened(outputs.accounts_skipped),
-        rejected_secrets=",".join(locked_out),
+        rejected_secrets=",".join(login.secret for login in rejected if login.secret),
     )
-    offer(*advice_of(cluster.name, findings), *new_secrets)
+    offer(*advice_of(cluster.name, findings))
+    offer(*(_secret_advice(cluster.name, login, restored) for login in without_secret))
+    offer(*_unlock_advice(cluster, primary, locked, restored))
     offer(*_event_advice(cluster, primary, outputs))
     offer(*_skipped_advice(outputs), *_drop_advice(cluster, primary, outputs))
     return outputs
@@ -72,25 +79,46 @@ def _application_accounts(cluster: ClusterHandle, connection: Connection, primar
     rows = query(connection, "SELECT CAST(user AS CHAR), CAST(host AS CHAR) FROM mysql.user ORDER BY 1, 2")
     administrators = ("root", primary.credentials.user)
     return ", ".join(
-        f"'{user}'@'{host}'" for user, host in rows if not is_internal(user, own) and user not in administrators
+        account_literal((user, host))
+        for user, host in rows
+        if not is_internal(user, own) and user not in administrators
     )
 
 
-def _secret_advice(connection: Connection, cluster: str, login: ApplicationLogin) -> Advice:
-    """Return the advice to create a Secret for an account, without changing its privileges."""
-    user, database = login.user, login.account.database
-    granted = {privilege for (privilege,) in query(connection, _GRANTS, [f"'{user}'@'%'"])}
-    reason = f"{user}@% has no Secret for {cluster}."
-    if access := next((access for access, privileges in PRIVILEGES.items() if privileges == granted), ""):
-        reason += " This creates one with a new password. The previous password works until you discard it."
-        database, user = (
-            name if re.fullmatch(r"[\w$-]+", name, re.ASCII) else quoted(name) for name in (database, user)
+def _secret_advice(cluster: str, login: ApplicationLogin, restored: RestoredLogins) -> Advice:
+    """Return the advice for an account without a Secret. It does not change the account's privileges."""
+    user, account = login.user, login.account
+    if account.is_locked and restored.was_removed(user, account):
+        return removal_advice(cluster, user, account, f"{user}@% was removed or has expired, so it is locked. Drop it.")
+    if account.is_locked:
+        reason = (
+            f"{user}@% is locked, because it has no Secret for {cluster} and may have been removed. If it is still "
+            "needed, this unlocks it, and creates a Secret with a new password."
         )
-        return submit("create-database", reason, cluster=cluster, database=database, user=user, access=access)
-    return manual(
-        "Use its password on the source, or run create-database with another user.",
-        f"{reason} Its grants were changed.",
-    )
+    else:
+        reason = (
+            f"{user}@% has no Secret for {cluster}. This creates one with a new password. The previous password works "
+            "until you discard it. If the login was removed after the backup, add remove=true."
+        )
+    return submit("create-database", reason, cluster=cluster, **login_parameters(user, account))
+
+
+def _unlock_advice(
+    cluster: ClusterHandle, primary: Target, locked: Sequence[ApplicationLogin], restored: RestoredLogins
+) -> list[Advice]:
+    """Return the advice to unlock each login of which nothing here suggests that it was removed."""
+    advice = []
+    pods = _pods_at(cluster, primary)
+    for login in locked if pods else ():
+        if login.secret:
+            reason = f"{login.user}@% is locked, although it has the password in Secret {login.secret}."
+        elif restored.is_from_elsewhere and not restored.was_removed(login.user, login.account):
+            reason = f"{login.user}@% has the password that it had on the source, even if it was later removed there."
+        else:
+            continue
+        command = sql_command(cluster.namespace, pods[0], f"ALTER USER {quoted(login.user)}@`%` ACCOUNT UNLOCK")
+        advice.append(manual(f"If that password should work, unlock the account on the primary:\n{command}", reason))
+    return advice
 
 
 def _skipped_advice(outputs: RestoreOutputs) -> list[Advice]:
