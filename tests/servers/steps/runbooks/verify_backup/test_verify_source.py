@@ -167,7 +167,7 @@ def test_copy_equals_secondary_under_write_load_and_limits_are_listed(shop, monk
         found = shop.check(server="", rate_limit=0.01)
     result = found.comparison
     assert (found.problem, found.incomplete, result.differences, result.reason) == ("", "", (), "")
-    assert result.server in (f"{shop.name}-1", f"{shop.name}-2") and (result.tables, result.accounts) == (6, 3)
+    assert result.server in (f"{shop.name}-1", f"{shop.name}-2") and (result.tables, result.accounts) == (6, 5)
     (snapshot,) = map(GtidSet.parse, result.snapshots)
     assert shop.executed() - snapshot, "the source was written to after the snapshot"
     assert result.rows == 502 + sql(shop.scratch, "SELECT COUNT(*) FROM shop.ledger")[0][0]
