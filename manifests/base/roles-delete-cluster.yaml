@@ -22,6 +22,10 @@ rules:
   - apiGroups: [""]
     resources: ["persistentvolumeclaims"]
     verbs: ["list", "patch", "delete"]
+  # It finds the Secrets of the cluster's logins, also if the servers are down.
+  - apiGroups: [""]
+    resources: ["secrets"]
+    verbs: ["list"]
   # The operator would also stop another workload that has one of the cluster's names.
   - apiGroups: ["apps"]
     resources: ["statefulsets", "deployments"]

@@ -282,6 +282,7 @@
     tiphys.dev/run-history: An annotation with what the attempts of the active run have done and measured.
     tiphys.dev/past-runs: An annotation with the faults and changes that recent runs must not repeat if they start again.
     tiphys.dev/enabled-events: An annotation with digests of the scheduled events that a run must enable on a new primary.
+    tiphys.dev/removed-logins: An annotation with the last 500 logins that were removed, and the access that they had.
     tiphys.dev/account: An annotation on a Secret of `create-database`, with its cluster and user.
     tiphys.dev/unfinished: An annotation on a Secret of `create-database` until MySQL has its password.
     tiphys.dev/rotated-by: An annotation on a Secret with the run of `rotate-credentials` that last changed its password.

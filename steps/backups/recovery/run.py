@@ -1,7 +1,7 @@
 """Resumable point-in-time recovery, which loads a backup and then replays transactions from the binlog archive."""
 
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import asdict, replace
 
 from steps.backups.binlogs.archive.documents import iso
@@ -58,6 +58,7 @@ def recover(
     restores_event_statuses: bool = False,
     parameters: Parameters | None = None,
     live_settings: Mapping[str, LiveValue] | None = None,
+    adapt: Callable[[RestorePlan], RestorePlan] = lambda plan: plan,
 ) -> RestoreOutputs:
     """Recover an empty cluster to the plan's target, or resume its unfinished recovery.
 
@@ -112,7 +113,7 @@ def recover(
                 parallel=parallel,
                 workflow=state.workflow or LOCK,
                 accept_missing=accept_missing,
-                plan=original,
+                plan=adapt(original),
             )
             state.outputs = asdict(loaded)
             state.save(connection)

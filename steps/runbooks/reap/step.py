@@ -293,8 +293,9 @@ class _Reaper:
         self.count += clear_ledger(self.kube, cluster, seconds, also=find_expired)
         if not role_of(cluster).must_be_fenced:  # A standby follows the accounts of its source.
             for user in expired:
-                end_access(ClusterHandle(self.kube, cluster.name), user)
-                self.count += 1
+                with self.errors.collect(cluster=cluster.name, what=f"expired login {user}"):
+                    end_access(ClusterHandle(self.kube, cluster.name), user)
+                    self.count += 1
 
     def delete_expired_clusters(self) -> None:
         found = self.found

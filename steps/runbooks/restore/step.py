@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable
 from contextlib import closing, nullcontext, suppress
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cached_property, partial
 
 import click
 
@@ -63,6 +63,7 @@ from steps.runbooks.restore.clone_backup import finish_clone
 from steps.runbooks.restore.dry_run import plan_restore
 from steps.runbooks.restore.next_steps import conclude
 from steps.runbooks.restore.options import BackupSelection
+from steps.runbooks.restore.passwords import RestoredLogins, is_from_elsewhere
 from steps.runbooks.restore.result import (
     RestoreResult,
     absent_definers,
@@ -204,6 +205,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         is_alone = self._alone_check() if servers > 1 else never_alone
         self._check_space()
         if self.cloned and self.resource:
+            self._settle_logins()
             outputs = self._replay(partial(finish_clone, cluster=self.resource), never_alone)
         elif self.recovery:
             outputs = self._load_and_replay(self.recovery, is_alone)
@@ -220,6 +222,19 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
     @property
     def _is_scratch(self) -> bool:
         return self.resource is not None and SCRATCH_LABEL in self.resource.labels
+
+    @cached_property
+    def _logins(self) -> RestoredLogins:
+        is_foreign = is_from_elsewhere(self.kube, self.entry) if self.entry else bool(self.location.parameters)
+        return RestoredLogins(self.handle, self.lineage.role, is_from_elsewhere=is_foreign)
+
+    def _with_logins(self, plan: RestorePlan) -> RestorePlan:
+        return plan if self._is_scratch else self._logins.adapt(plan)
+
+    def _settle_logins(self) -> None:
+        if not self._is_scratch:
+            with self.primary().session() as connection:
+                self._logins.settle(connection)
 
     def _finish(self, outputs: RestoreOutputs) -> RestoreResult:
         """End the restore of a cluster that has all of its data, and return the result."""
@@ -238,13 +253,16 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
             return with_summary(outputs, "")
         if self.create:
             update_guard_events(self.handle)
-        outputs = conclude(self.handle, self.primary(), outputs, is_new=self.create, has_replayed=has_replayed)
+        outputs = conclude(
+            self.handle, self.primary(), outputs, self._logins, is_new=self.create, has_replayed=has_replayed
+        )
         return self._result(outputs)
 
     def _result(self, outputs: RestoreOutputs) -> RestoreResult:
         options = self.options
         masking = f"The rows are masked by {options.mask}, and logins come from create-database."
         notes = [self._describe_kept_settings(), masking if options.mask else self.describe_unreplayed()]
+        notes.append(self._logins.describe())
         if options.ttl:  # The time starts again, because a large restore could have used up all of it.
             notes.append(set_expiry(self.kube, self.handle.read(), options.ttl))
         return with_summary(outputs, summarize(outputs, self.cluster, self.lineage.role, notes))
@@ -329,12 +347,13 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
 
     def _keyed_dump(self) -> RestorePlan:
         mask = self.options.mask
-        return replace(self.dump, mask_key=mask_key(self.kube, mask)) if mask else self.dump
+        return replace(self.dump, mask_key=mask_key(self.kube, mask)) if mask else self._with_logins(self.dump)
 
     def _load_and_replay(self, plan: RecoveryPlan, is_alone: IsAlone) -> RestoreOutputs:
         work = partial(
             recover,
             restores_event_statuses=True,
+            adapt=self._with_logins,
             invisible_key=self.options.invisible_key,
             parallel=self.options.parallel,
             parameters={**self.parameters, CHOSEN: self.backup},
@@ -357,6 +376,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         with fail_on_sigterm(), self.lease(self.bucket, self.backup, self.workflow):
             outputs = on_primary(self.handle, work, is_alone)
         clean_up_servers(self.handle, self.primary())
+        self._settle_logins()
         return outputs
 
     def _complete_cluster(self, outputs: RestoreOutputs, servers: int) -> RestoreOutputs:

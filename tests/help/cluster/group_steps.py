@@ -25,10 +25,10 @@ def run(runbook, **parameters):
     return command.call(**command.make_context("step", arguments).params), advice.take_offered() or []
 
 
-def backup(kube, bucket):
+def backup(kube, bucket, selection=None):
     wait_for_a_free_name()
     topology = read_topology(ClusterHandle(kube, "demo", ROOT))
-    return back_up(BackupJob(topology, ROOT, bucket, "tiphys", Selection(), parallel=1))[0].name
+    return back_up(BackupJob(topology, ROOT, bucket, "tiphys", selection or Selection(), parallel=1))[0].name
 
 
 def login(kube, secret=SECRET):

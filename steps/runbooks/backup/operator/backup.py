@@ -14,6 +14,7 @@ from steps.backups import key_policy
 from steps.backups.catalog.origin import OPERATOR_REQUESTS, origin_fields
 from steps.backups.documents import InvalidDump, dumps
 from steps.backups.dump_format.ddl_writer import account_literal
+from steps.backups.dump_format.excluded_accounts import excluded_accounts
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.limits import with_second_password
 from steps.backups.dump_format.manifest import Manifest
@@ -71,6 +72,7 @@ class OperatorBackupRequest:
     cluster_spec: dict[str, Any] | None = None
     second_passwords: frozenset[tuple[str, str]] = frozenset()
     catch_up: CatchUp | None = None
+    excluded_accounts: frozenset[str] = frozenset()
 
 
 def back_up_by_operator(
@@ -111,6 +113,7 @@ def back_up_by_operator(
         options["excludeUsers"] = [_user_literal(user) for user in sorted(excluded) if user not in FIXED_NAMES]
         left_out = {*excluded, credentials.user}
         second_passwords = frozenset(each for each in with_second_password(connection) if each[0] not in left_out)
+        of_excluded = frozenset(excluded_accounts(connection, Selection(tuple(include), tuple(exclude))))
     events = read_group_events(topology, credentials).intended
     started = time.monotonic()
     catch_up = CatchUp(topology, credentials)
@@ -135,6 +138,7 @@ def back_up_by_operator(
         cluster_spec,
         second_passwords,
         catch_up,
+        of_excluded,
     )
     manifest, _ = back_up(
         kube,
@@ -216,6 +220,7 @@ def back_up(
             wanted.cluster_spec,
             wanted.second_passwords,
             wanted.catch_up,
+            wanted.excluded_accounts,
         )
         manifest = _read_manifest(bucket, name) or _write_manifest(bucket, name, origin, parallel)
     except SnapshotLost:

@@ -13,6 +13,7 @@ import zstandard
 
 from steps.backups.documents import InvalidDump
 from steps.backups.dump_format import layout
+from steps.backups.dump_format.excluded_accounts import without_hashes
 from steps.backups.dump_format.freshness import Freshness
 from steps.backups.dump_format.layout import ENTRY, SUFFIX, chunk_length
 from steps.backups.dump_format.limits import inexact_accounts, inexact_columns
@@ -59,6 +60,7 @@ class Origin:
     cluster_spec: dict[str, Any] | None = None
     second_passwords: frozenset[tuple[str, str]] = frozenset()
     catch_up: CatchUp | None = None
+    excluded_accounts: frozenset[str] = frozenset()
 
 
 def write_manifest(bucket: Bucket, name: str, origin: Origin, *, parallel: int = 4) -> Manifest:
@@ -73,6 +75,9 @@ def write_manifest(bucket: Bucket, name: str, origin: Origin, *, parallel: int =
     """
     source = S3Source(bucket, layout.backup_prefix(name))
     plan = read_plan(source)
+    users, withheld = without_hashes(plan.users, origin.excluded_accounts)
+    if withheld:
+        bucket.put(source.prefix + layout.USERS_SQL, users.encode())
     correct_event_status(bucket, source, plan, origin.events)
     sizes = {file: size for file, size in source.files().items() if file != MANIFEST}
     if plan.instance.rest.get("consistent") is False:
@@ -114,7 +119,7 @@ def write_manifest(bucket: Bucket, name: str, origin: Origin, *, parallel: int =
         settings=origin.settings,
         cluster_spec=origin.cluster_spec,
         owner=installation_id(),
-        inexact=(*inexact_accounts(origin.second_passwords), *columns),
+        inexact=(*withheld, *inexact_accounts(origin.second_passwords), *columns),
         complete_until=freshness.complete_until,
         behind=freshness.behind,
     )

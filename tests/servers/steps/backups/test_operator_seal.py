@@ -3,6 +3,7 @@
 import hashlib
 import json
 import tracemalloc
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -85,6 +86,13 @@ def test_chunk_larger_than_one_mib_has_several_index_entries(bucket: Bucket) -> 
     bucket.delete(backup_prefix(NAME) + MANIFEST)
     lengths = {chunk.file: chunk.data_bytes for chunk in read_plan(S3Source(bucket, backup_prefix(NAME))).chunks}
     assert lengths[name] == 2_453_300
+
+
+@pytest.mark.variation
+def test_account_of_an_excluded_schema_loses_its_hash(bucket: Bucket) -> None:
+    manifest = write_manifest(bucket, NAME, replace(ORIGIN, excluded_accounts=frozenset({"shopper@%"})))
+    users = read_plan(S3Source(bucket, backup_prefix(NAME))).users
+    assert "$A$" not in users and "ACCOUNT LOCK" in users and "shopper@%" in manifest.inexact[0]
 
 
 def cut(bucket: Bucket) -> None:

@@ -34,6 +34,7 @@ def server_without_a_view(monkeypatch: pytest.MonkeyPatch) -> None:
         "choice.find_entry": None,
         "step.absent_definers": [],
         "step.restore_from": MISSING,
+        "step.RestoredLogins": SimpleNamespace(adapt=lambda plan: plan, describe=lambda: ""),
     }.items():
         monkeypatch.setattr(f"steps.runbooks.restore.{name}", lambda *_, value=value, **__: value)
     for name, value in {
@@ -47,7 +48,7 @@ def server_without_a_view(monkeypatch: pytest.MonkeyPatch) -> None:
     }.items():
         monkeypatch.setattr(f"steps.backups.restoring.primary.{name}", lambda *_, value=value, **__: value)
     monkeypatch.setattr(step.Target, "session", session)
-    monkeypatch.setattr(step, "conclude", lambda cluster, primary, outputs, **_: outputs)
+    monkeypatch.setattr(step, "conclude", lambda cluster, primary, outputs, logins, **_: outputs)
 
 
 def run(**options: Any) -> Any:
