@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable
 from contextlib import closing, nullcontext, suppress
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cached_property, partial
 
 import click
 
@@ -70,6 +70,7 @@ from steps.runbooks.restore.latest import check_latest
 from steps.runbooks.restore.masked_destination import decide_mark
 from steps.runbooks.restore.next_steps import conclude
 from steps.runbooks.restore.options import BackupSelection
+from steps.runbooks.restore.passwords import RestoredLogins, is_from_elsewhere
 from steps.runbooks.restore.result import (
     RestoreResult,
     absent_definers,
@@ -217,6 +218,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         self._check_space()
         self._record_masking()
         if self.cloned and self.resource:
+            self._settle_logins()
             outputs = self._replay(partial(finish_clone, cluster=self.resource), never_alone)
         elif self.recovery:
             outputs = self._load_and_replay(self.recovery, is_alone)
@@ -233,6 +235,19 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
     @property
     def _is_scratch(self) -> bool:
         return self.resource is not None and SCRATCH_LABEL in self.resource.labels
+
+    @cached_property
+    def _logins(self) -> RestoredLogins:
+        is_foreign = is_from_elsewhere(self.kube, self.entry) if self.entry else bool(self.location.parameters)
+        return RestoredLogins(self.handle, self.lineage.role, is_from_elsewhere=is_foreign)
+
+    def _with_logins(self, plan: RestorePlan) -> RestorePlan:
+        return plan if self._is_scratch else self._logins.adapt(plan)
+
+    def _settle_logins(self) -> None:
+        if not self._is_scratch:
+            with self.primary().session() as connection:
+                self._logins.settle(connection)
 
     def _record_masking(self) -> None:
         """Record the columns and mark the cluster before the load, which may be interrupted."""
@@ -258,13 +273,16 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
             return with_summary(outputs, "")
         if self.create:
             update_guard_events(self.handle)
-        outputs = conclude(self.handle, self.primary(), outputs, is_new=self.create, has_replayed=has_replayed)
+        outputs = conclude(
+            self.handle, self.primary(), outputs, self._logins, is_new=self.create, has_replayed=has_replayed
+        )
         return self._result(outputs)
 
     def _result(self, outputs: RestoreOutputs) -> RestoreResult:
         options = self.options
         masking = summarize_masks(self.masked) if self.masked else ""
         notes = [self._describe_kept_settings(), masking if options.mask else self.describe_unreplayed()]
+        notes.append(self._logins.describe())
         if options.ttl:  # The time starts again, because a large restore could have used up all of it.
             notes.append(set_expiry(self.kube, self.handle.read(), options.ttl))
         return with_summary(outputs, summarize(outputs, self.cluster, self.lineage.role, notes))
@@ -352,12 +370,13 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
 
     def _keyed_dump(self) -> RestorePlan:
         mask = self.options.mask
-        return replace(self.dump, mask_key=mask_key(self.kube, mask)) if mask else self.dump
+        return replace(self.dump, mask_key=mask_key(self.kube, mask)) if mask else self._with_logins(self.dump)
 
     def _load_and_replay(self, plan: RecoveryPlan, is_alone: IsAlone) -> RestoreOutputs:
         work = partial(
             recover,
             restores_event_statuses=True,
+            adapt=self._with_logins,
             invisible_key=self.options.invisible_key,
             parallel=self.options.parallel,
             parameters={**self.parameters, CHOSEN: self.backup},
@@ -380,6 +399,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         with fail_on_sigterm(), self.lease(self.bucket, self.backup, self.workflow):
             outputs = on_primary(self.handle, work, is_alone)
         clean_up_servers(self.handle, self.primary())
+        self._settle_logins()
         return outputs
 
     def _complete_cluster(self, outputs: RestoreOutputs, servers: int) -> RestoreOutputs:

@@ -52,6 +52,8 @@ BEFORE_BACKUP = (
     "GRANT SELECT ON shop.gone TO app",
     "GRANT SELECT ON shop.logs TO app",
     "ALTER USER app IDENTIFIED BY 'second' RETAIN CURRENT PASSWORD",
+    "CREATE USER logger IDENTIFIED BY 'excluded', auditor IDENTIFIED BY 'excluded'",
+    "GRANT SELECT ON shop.logs TO logger, auditor",
     "DROP TABLE gone",
     "ALTER SCHEMA archive READ ONLY = 1",
 )
@@ -62,6 +64,7 @@ AFTER_BACKUP = (
     "CREATE PROCEDURE nothing() SELECT 1",
     "CREATE EVENT later ON SCHEDULE EVERY 1 YEAR STARTS '2037-01-01' DO SELECT 1",
     "CREATE USER clerk IDENTIFIED BY 'third'",
+    "ALTER USER auditor IDENTIFIED BY 'replayed'",
     "CREATE TABLE `a-ü` (id INT PRIMARY KEY, n INT)",
     "CREATE TABLE `b-ü` LIKE `a-ü`",
     "INSERT INTO `a-ü` VALUES (1, 1)",
@@ -164,7 +167,7 @@ def test_copy_equals_secondary_under_write_load_and_limits_are_listed(shop, monk
         found = shop.check(server="", rate_limit=0.01)
     result = found.comparison
     assert (found.problem, found.incomplete, result.differences, result.reason) == ("", "", (), "")
-    assert result.server in (f"{shop.name}-1", f"{shop.name}-2") and (result.tables, result.accounts) == (6, 3)
+    assert result.server in (f"{shop.name}-1", f"{shop.name}-2") and (result.tables, result.accounts) == (6, 5)
     (snapshot,) = map(GtidSet.parse, result.snapshots)
     assert shop.executed() - snapshot, "the source was written to after the snapshot"
     assert result.rows == 502 + sql(shop.scratch, "SELECT COUNT(*) FROM shop.ledger")[0][0]
