@@ -1,4 +1,4 @@
-"""Makes a runbook wait for approval before it changes a protected cluster.
+"""Makes a runbook wait for approval on a protected cluster, or for an event's hazard.
 
 The steps check the label themselves (:mod:`steps.cluster.model.policy.protection`), so other clusters need no
 additional pod. If the first step asks for approval, the template shows the form and then repeats its steps. The time
@@ -71,7 +71,7 @@ def add_protection(declaration: Declaration, spec: WorkflowSpec) -> None:
 def _approval_templates(name: str, working: Template) -> Templates:
     """Return the templates of the form. They use the image of `working`, which may be in a private registry."""
     with WorkflowTemplate(name=name) as scratch:
-        approval_of(f"Run {name} on this protected cluster, with the parameters of this run?")
+        approval_of(f"Run {name} on this cluster, with the parameters of this run?")
     built = [Template.model_validate(each) for each in scratch.to_dict()["spec"]["templates"]]
     for template in built:
         if template.container and working.container:

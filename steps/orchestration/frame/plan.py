@@ -31,6 +31,7 @@ class Plan[Found]:
         switches: Whether the change switches the primary, so that the plan must name the sessions in its way.
         risk: What this plan can cost, for the advice after a dry run. The default is the worst that the runbook can do.
             It takes effect if the outputs derive from `OutputsWithRisk`.
+        deletes_volumes: Whether the change deletes a volume. An event then needs an approval on a permanent cluster.
     """
 
     actions: Sequence[str] = ()
@@ -49,6 +50,7 @@ class Plan[Found]:
     waits_for_move: bool = True
     switches: bool = False
     risk: Risk | None = None
+    deletes_volumes: bool = False
 
     @property
     def blockers(self) -> list[Blocker]:

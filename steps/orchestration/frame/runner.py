@@ -9,6 +9,7 @@ import os
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
+from functools import partial
 from typing import Any, cast
 
 from steps.clients.kube.retry import retry_temporary
@@ -17,6 +18,7 @@ from steps.cluster.locks.history import History
 from steps.cluster.locks.hold import hold_lock
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.policy.approval import AWAITS_APPROVAL, Approval, Asks
+from steps.cluster.model.policy.event_hazards import Hazard, volume_deletion
 from steps.cluster.model.policy.protection import require_approval
 from steps.cluster.model.standby_role import role_of
 from steps.cluster.operations.event_handover import keeping_events
@@ -80,7 +82,7 @@ class Runner[Outputs, Found]:
         if plan.refusals:
             decision = Decision(text=change.describe_refusal(plan), found=found, is_refused=True)
             raise change.refusal(plan, outputs(decision))
-        approval = Approval.of_preflight(change.kube, change.options, self._asks(plan))
+        approval = Approval.of_preflight(change.kube, change.options, self._asks(plan), self._hazard(plan))
         if change.dry_run:
             text = plan.nothing_to_do or plan.describe(change.cluster, DRY_RUN)
             return _with_risk(outputs(Decision(text=text, found=found)), plan)
@@ -114,7 +116,7 @@ class Runner[Outputs, Found]:
             return plan.nothing_to_do
         if change.always_asks:
             require_approval(change.options.namespace)
-        approval = Approval.of_change(change.options)
+        approval = Approval.of_change(change.options, self._hazard(plan))
         if approval.is_needed:
             return self._request_approval(approval, plan)
         approved_plan.require_covered(plan.approved_scope)
@@ -125,6 +127,9 @@ class Runner[Outputs, Found]:
         if self._change.always_asks and not plan.nothing_to_do:
             return Asks.ALWAYS
         return Asks.IF_PROTECTED if self._change.automatic else Asks.IN_PRODUCTION
+
+    def _hazard(self, plan: Plan[Found]) -> Hazard | None:
+        return partial(volume_deletion, self._change.kube, self._change.cluster) if plan.deletes_volumes else None
 
     def _request_approval(self, approval: Approval, plan: Plan[Found]) -> str:
         return approval.bind(plan.describe(self._change.cluster, AWAITS_APPROVAL), plan.approved_scope, plan.may_grow)

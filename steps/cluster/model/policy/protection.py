@@ -57,9 +57,17 @@ def stops_for_approval(values: Mapping[str, Any], outputs: Any) -> bool:
     return True
 
 
-def asks_for_approval(namespace: str, cluster: str) -> bool:
-    """Like :func:`stops_for_approval`, for a step that has made its plan and writes its own outputs."""
-    return os.environ.get(CAN_ASK) == "true" and _asks({"namespace": namespace, "cluster": cluster})
+def can_ask() -> bool:
+    return os.environ.get(CAN_ASK) == "true"
+
+
+def asks_for_approval(namespace: str, cluster: str, reason: str = "") -> bool:
+    """Like :func:`stops_for_approval`, for a step that has made its plan and writes its own outputs.
+
+    Args:
+        reason: Why the plan needs an approval on any cluster, if it does.
+    """
+    return can_ask() and _asks({"namespace": namespace, "cluster": cluster}, reason)
 
 
 def require_approval(namespace: str) -> None:
@@ -68,12 +76,12 @@ def require_approval(namespace: str) -> None:
         _lacks_approval(namespace, "this change asks on every cluster")
 
 
-def _asks(values: Mapping[str, Any]) -> bool:
+def _asks(values: Mapping[str, Any], reason: str = "") -> bool:
     namespace = values["namespace"]
     if parse_time(os.environ.get(APPROVED_AT, "")):
         # Some runbooks ask on every cluster.
         answered_run.require(os.environ.get("TIPHYS_WORKFLOW", ""), namespace)
-    why = _reason_for_approval(client.connect(namespace), values)
+    why = reason or _reason_for_approval(client.connect(namespace), values)
     return bool(why) and _lacks_approval(namespace, why)
 
 
@@ -111,7 +119,7 @@ def _lacks_approval(namespace: str, why: str) -> bool:
     if approved_at and started - approved_at <= VALIDITY:
         return False
     why += f", and the approval of {approved_at:%F %T} UTC has expired" if approved_at else ", and needs an approval"
-    if os.environ.get(CAN_ASK) != "true":
+    if not can_ask():
         advice = "submit the runbook again with its default entrypoint, using `tiphys submit` or the Argo UI"
         if approved_at:
             advice = f"submit a new run with `argo resubmit {run} -n {namespace}`"

@@ -2,7 +2,7 @@
 
 import json
 import signal
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import pytest
 from click.testing import CliRunner
@@ -11,7 +11,9 @@ from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model import options as shared
 from steps.cluster.model.handle import ClusterHandle
+from steps.cluster.model.labels import TRIGGER_LABEL
 from steps.cluster.model.policy import approved_plan, protection
+from steps.cluster.model.policy.expiry import set_expiry
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.declare import MUTEXES, option_field, parameter, step
 from steps.core.errors import StepError, Temporary
@@ -251,6 +253,23 @@ def test_approval_covers_only_the_plan_that_was_shown(kube, run, color_meanwhile
     approval = {protection.APPROVED_AT: cluster_lock.now(), approved_plan.VARIABLE: asked[approved_plan.REQUESTED]}
     assert run(**{protection.CAN_ASK: "true"}, **approval).exit_code == exit_code
     assert (color_of(kube), holders(kube)) == (color, [])
+
+
+@pytest.mark.quick_cases("webhook-False-True")
+@pytest.mark.parametrize(
+    ("trigger", "is_temporary", "asks"),
+    [("webhook", False, True), ("webhook", True, False), ("submit", False, False), (None, False, True)],
+)
+def test_event_needs_an_approval_to_delete_permanent_volumes(kube, run, monkeypatch, trigger, is_temporary, asks):
+    plan = Paint.plan
+    monkeypatch.setattr(Paint, "plan", lambda self: replace(plan(self), deletes_volumes=True))
+    if trigger:
+        workflow(kube, RUN)
+        kube.patch("workflows", RUN, {"metadata": {"labels": {TRIGGER_LABEL: trigger}}})
+    if is_temporary:
+        set_expiry(kube, kube.cluster("demo"), "1h")
+    outputs = run(**{protection.CAN_ASK: "true"}).outputs
+    assert (protection.ASKS in outputs, color_of(kube)) == (asks, "red" if asks else "blue")
 
 
 def test_change_that_always_asks_is_refused_without_an_approval(kube, run, monkeypatch):
