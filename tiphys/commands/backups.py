@@ -32,7 +32,7 @@ lazy from steps.backups.catalog.retention import Decision
 lazy from steps.backups.dump_format.layout import backup_prefix
 lazy from steps.backups.dump_format.source import stored_manifest
 lazy from steps.backups.mirror.location import Location
-lazy from steps.clients.kube.installation import SETTING, fingerprint, installation_id, parse_id
+lazy from steps.clients.kube.installation import SETTING, configured_id, fingerprint, parse_id, with_namespace
 lazy from steps.clients.s3.bucket import Bucket
 lazy from steps.clients.s3.settings import CONFIG_MAP
 lazy from tiphys.binlogs.status import backup_spans, key_warnings, span_text, span_values
@@ -296,14 +296,22 @@ def _spans(cluster: UserClient, location: Location, bucket: Bucket, finished: li
 
 
 def _installation(cluster: UserClient) -> str:
-    """Return the installation ID that the steps use. A kubeconfig for a proxy has a different CA than the pods."""
+    """Return the installation ID that the steps use, or its first part if the user may not read the namespace."""
+    configured = _configured_id(cluster)
+    with suppress(ToolError, ApiError):
+        return with_namespace(configured, cluster)
+    return configured
+
+
+def _configured_id(cluster: UserClient) -> str:
+    """Prefer the CA that the pods see, because a kubeconfig for a proxy has another one."""
     with suppress(ToolError, ApiError):  # An invalid ID is an error.
         if fixed := parse_id(cluster.config_map(CONFIG_MAP).get(SETTING, "")):
             return fixed
     try:
         return fingerprint(cluster.config_map("kube-root-ca.crt")["ca.crt"].encode())
     except StepError, KeyError:
-        return installation_id(str(cluster.where.kubeconfig or ""), cluster.where.context)
+        return configured_id(str(cluster.where.kubeconfig or ""), cluster.where.context)
 
 
 def _decisions(cluster: UserClient, bucket: Bucket, catalog: Catalog, location: Location) -> dict[str, Decision]:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from steps.backups.catalog.model import Backup
 from steps.backups.mirror import record
-from steps.clients.kube.installation import installation_id
+from steps.clients.kube.installation import installation_id, may_be_same
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.other_buckets import address_of, open_other, settings_in, subfolder
 from steps.clients.s3.settings import SECRET, Settings
@@ -52,7 +52,9 @@ class Location:
 
     def is_of_another_site(self, backup: Backup) -> bool:
         """Return whether a local cluster that has the name of the backup's cluster is unrelated to it."""
-        return bool(self.parameters) and (backup.owner, backup.namespace) != (installation_id(), self.home)
+        return bool(self.parameters) and not (
+            backup.namespace == self.home and may_be_same(backup.owner, installation_id())
+        )
 
     def open(self, connections: int = 32) -> Bucket:
         if self.from_bucket:

@@ -15,9 +15,11 @@ from steps.backups.binlogs.archive.installations import history_name_of
 from steps.backups.binlogs.archive.layout import HISTORY, STATUS, Archive, read_archive
 from steps.backups.catalog.listing import whole_catalog
 from steps.backups.catalog.model import Backup, Catalog
+from steps.backups.catalog.shared_ca import is_ca_shared, own_backups
 from steps.backups.documents import InvalidDump, loads
 from steps.backups.mirror.record import MirrorRecords
 from steps.backups.pruning.record import UNKNOWN, PruneRecord, read_records
+from steps.clients.kube.installation import ca_part
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import list_objects
 from steps.clients.s3.retry import ObjectNotFound, ObjectUnreadable
@@ -53,7 +55,7 @@ class Ownership:
         """
         if recorded_namespace != self.namespace and (recorded_namespace or unprefixed or self._is_shared):
             return "it may belong to another namespace"
-        if (owner and owner == self.catalog.installation) or self._is_adopted(owner, written):
+        if (owner and owner in self._our_ids) or self._is_adopted(owner, written):
             return ""
         if unprefixed:
             reason = f"it is outside {self.bucket.prefix} and its owner is {owner or UNKNOWN}"
@@ -61,6 +63,8 @@ class Ownership:
             reason = f"it belongs to a mirror of installation {owner or UNKNOWN}, which has its own retention"
         elif owner in self._rivals:
             reason = f"its owner is {owner or UNKNOWN}, {self._rivals[owner]}"
+        elif owner and owner == ca_part(self.catalog.installation):
+            reason = f"its owner is {owner}, which several installations with the same CA have used as their ID"
         elif not owner and self._rivals:
             reason = f"its owner is unknown, and installation {min(self._rivals)} has used the same location"
         else:
@@ -68,6 +72,8 @@ class Ownership:
         return f"{reason}. If no other installation needs it, run prune-backups with adopt={owner or UNKNOWN}"
 
     def why_backup_kept(self, backup: Backup) -> str:
+        if backup.name in self._our_backups:
+            return ""
         return self.why_kept(backup.namespace, backup.unprefixed, backup.owner, backup.begin)
 
     def why_history_kept(self, archive: Archive, created: datetime | None) -> str:
@@ -99,11 +105,12 @@ class Ownership:
 
     @cached_property
     def last_record(self) -> PruneRecord | None:
-        """The record of our last run. It is outside the prefix if the prefix was set since then."""
+        """The record of our last run. It can be outside a prefix that was set since then, or have a shorter ID."""
         us = self.catalog.installation
-        if us and us not in self._records and self.bucket.unprefixed:
-            return read_records(self.bucket, self.namespace, self.cluster).get(us)
-        return self._records.get(us or UNKNOWN)
+        records = self._records
+        if us and us not in records and self.bucket.unprefixed:
+            records = read_records(self.bucket, self.namespace, self.cluster)
+        return records.get(us or UNKNOWN) or records.get(ca_part(us))
 
     @cached_property
     def record(self) -> PruneRecord:
@@ -111,7 +118,7 @@ class Ownership:
         now = self.catalog.at
         last = self.last_record or PruneRecord(self.annotation, now, {})
         adopted = last.adopted | dict.fromkeys(self.adopt, now)
-        return PruneRecord(self.annotation or last.annotation, now, adopted)
+        return PruneRecord(self.annotation or last.annotation, now, adopted, self._shares_ca)
 
     def _is_adopted(self, owner: str, written: datetime | None) -> bool:
         adopted = self.record.adopted.get(owner or UNKNOWN)
@@ -132,8 +139,25 @@ class Ownership:
         return self.catalog.of(self.cluster, self.namespace)
 
     @cached_property
-    def _our_times(self) -> list[datetime]:
-        return [backup.begin for backup in self._backups if backup.owner and backup.owner == self.catalog.installation]
+    def _shares_ca(self) -> bool:
+        """Whether another installation with our CA has used this name. The record outlives the evidence."""
+        if self.last_record and self.last_record.shares_ca:
+            return True
+        writers = [
+            *self._records,
+            *(each.owner for each in self.catalog.unfinished if each.namespace == self.namespace),
+        ]
+        return is_ca_shared(self._backups, self.catalog.installation, writers)
+
+    @cached_property
+    def _our_ids(self) -> set[str]:
+        us = self.catalog.installation
+        return {us} if self._shares_ca else {us, ca_part(us)}
+
+    @cached_property
+    def _our_backups(self) -> dict[str, Backup]:
+        backups = own_backups(self._backups, self.catalog.installation, shares_ca=self._shares_ca)
+        return {backup.name: backup for backup in backups}
 
     @cached_property
     def _histories(self) -> dict[str, str]:
@@ -157,20 +181,19 @@ class Ownership:
     def _last_writes(self) -> dict[str, datetime]:
         """Return the time at which each other installation last wrote a backup, a binlog status or a prune record."""
         us = self.catalog.installation
-        others = [backup for backup in self._backups if backup.owner != us and not backup.unprefixed]
+        others = [backup for backup in self._backups if backup.name not in self._our_backups and not backup.unprefixed]
         # A backup without an owner that is newer than one of ours comes from an installation of an older release.
-        first = min(self._our_times, default=None)
+        first = min((backup.begin for backup in self._our_backups.values()), default=None)
         writes = [(backup.owner, backup.begin) for backup in others if backup.owner or (first and backup.begin > first)]
-        writes += [(owner, record.written) for owner, record in self._records.items() if owner not in (us, UNKNOWN)]
+        not_rivals = (us, ca_part(us), UNKNOWN)
+        writes += [(owner, record.written) for owner, record in self._records.items() if owner not in not_rivals]
         writes += [
             (backup.owner, backup.newest)
             for backup in self.catalog.unfinished
-            if backup.owner not in ("", us) and backup.namespace == self.namespace and not backup.unprefixed
+            if backup.owner not in ("", *self._our_ids) and backup.namespace == self.namespace and not backup.unprefixed
         ]
         for owner, name in {(backup.owner, self._histories[backup.name]) for backup in others if backup.owner}:
-            if name and not any(
-                backup.owner == us and self._histories[backup.name] == name for backup in self._backups
-            ):
+            if name and not any(self._histories[ours] == name for ours in self._our_backups):
                 writes += [(owner, item.modified) for item in list_objects(self.bucket, f"{BINLOGS}/{name}/{STATUS}")]
         return dict(sorted(writes))
 

@@ -25,11 +25,13 @@ class PruneRecord:
             seen the cluster.
         written: Time of the last run.
         adopted: Time of each adoption, by the ID of the former owner. Data that is written later is not adopted.
+        shares_ca: Whether a run has seen another installation with the same CA. Older records have no such field.
     """
 
     annotation: str | None
     written: datetime
     adopted: dict[str, datetime]
+    shares_ca: bool = False
 
     def dump(self) -> bytes:
         document = {**vars(self), "since": self.written}  # An installation of 0.9.0 in the same bucket requires it.
@@ -50,6 +52,7 @@ def read_records(bucket: Bucket, namespace: str, cluster: str) -> dict[str, Prun
                 None if document["annotation"] is None else str(document["annotation"]),
                 require_time(document["written"]),
                 {owner: require_time(at) for owner, at in document["adopted"].items()},
+                bool(document.get("shares_ca")),
             )
         except (KeyError, TypeError, ValueError, AttributeError) as error:
             raise Refused(

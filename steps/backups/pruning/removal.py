@@ -23,6 +23,7 @@ from steps.backups.catalog.retention import Decision, RetentionRules
 from steps.backups.documents import InvalidDump
 from steps.backups.dump_format.layout import DONE, INSTANCE, backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST, Manifest
+from steps.backups.dump_format.owner import parse_owner
 from steps.backups.pruning.ownership import Ownership
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import OpenUpload, abort_upload, delete_objects, server_time
@@ -234,7 +235,7 @@ def _finish_removals(bucket: Bucket, layer: Bucket, cluster: str, namespace: str
             continue
         ownership = Ownership(bucket, read_catalog(bucket, cluster), namespace, cluster)
         begin = require_time(str(head["begin"])) if "begin" in head else None
-        if reason := ownership.why_kept(namespace, layer is bucket.unprefixed, str(head.get("owner") or ""), begin):
+        if reason := ownership.why_kept(namespace, layer is bucket.unprefixed, parse_owner(head), begin):
             log("removal-skipped", what=f"{name}: its deletion is unfinished, but {reason}")
         elif dry_run:
             log("removal-unfinished", backup=name)

@@ -7,6 +7,7 @@ from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.status.backups import catalog_or_error
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
+from steps.clients.kube.installation import may_be_same
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
@@ -27,7 +28,7 @@ def newest_backup(catalog: Catalog, cluster: str, namespace: str, claims: Sequen
     """Return the newest backup of the data on `claims`. Another cluster of that name may have had another version."""
     created = min(Meta(claim).created_at for claim in claims)
     for backup in catalog.of(cluster, namespace):
-        is_ours = not backup.foreign and backup.owner in ("", catalog.installation)
+        is_ours = not backup.foreign and (not backup.owner or may_be_same(backup.owner, catalog.installation))
         if is_ours and backup.begin >= created:
             return backup
     return None

@@ -10,7 +10,7 @@ from contextlib import closing
 from datetime import timedelta
 
 from steps.clients.kube.config_maps import config_map_data
-from steps.clients.kube.installation import installation_id
+from steps.clients.kube.installation import ca_part, configured_id
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import template_of
 from steps.clients.s3.bucket import Bucket
@@ -52,7 +52,8 @@ def _warning(seen: str, action: str) -> list[tuple[str, Finding]]:
 
 
 def _prune(kube: Kube, bucket: Bucket, retention: timedelta) -> None:
-    markers = f"history/.reports/{kube.namespace}/{installation_id() or 'unknown'}/"
+    # With the whole ID, the markers of 0.10.0 and of a recreated namespace would be lost, and their reports would stay.
+    markers = f"history/.reports/{kube.namespace}/{ca_part(configured_id()) or 'unknown'}/"
     marked_at = {each.key.removeprefix(markers): each.modified for each in list_objects(bucket, markers)}
     existing = {f"{name_of(run)}/{run['metadata']['uid']}" for run in kube.all("workflows") if template_of(run)}
     cutoff = server_time(bucket) - retention

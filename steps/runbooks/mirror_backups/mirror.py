@@ -16,6 +16,7 @@ from steps.backups.catalog.keep import Keep, write_keep
 from steps.backups.catalog.listing import read_catalog, whole_catalog
 from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.catalog.origin import cluster_of
+from steps.backups.catalog.shared_ca import with_both_forms
 from steps.backups.catalog.verifications import VERIFICATIONS
 from steps.backups.mirror.record import MirrorRecord
 from steps.backups.mirror.status import MirrorStatus
@@ -130,6 +131,7 @@ class Mirror:
         sides = self.sides
         record = sides.records.read() or MirrorRecord(datetime.now(UTC), [], self._retention)
         owners = {*(record.owners or (each.owner for each in wanted)), *self._policy.adopt} - {""}
+        owners = with_both_forms(owners, [each.owner for each in wanted])
         for bucket, backups in ((sides.mirror, self.backups), (sides.source, wanted)):
             if other := next((each for each in backups if each.owner and each.owner not in owners), None):
                 reason = (

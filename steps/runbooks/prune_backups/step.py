@@ -28,6 +28,7 @@ from steps.backups.pruning.candidates import candidates_of
 from steps.backups.pruning.ownership import Ownership
 from steps.backups.pruning.record import UNKNOWN, record_key
 from steps.backups.pruning.removal import PrunePlan, apply, finish_removals
+from steps.clients.kube.installation import ID_PATTERN, require_whole_id
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.inventory import list_objects, list_uploads
@@ -114,6 +115,7 @@ def prune_backups(options: PruneBackupsOptions) -> PruneBackupsOutputs:
 
     namespace, cluster, dry_run = options.namespace, options.cluster, options.dry_run
     owners = _parse_owners(options.adopt)
+    require_whole_id()
     kube = client.connect(namespace)
     resource = kube.find_cluster(cluster)
     declared = with_declared(kube, resource or Cluster({"metadata": {"name": cluster}}), strict=True)
@@ -155,7 +157,7 @@ def _annotation_of(cluster: Cluster) -> str:
 
 def _parse_owners(text: str | None) -> set[str]:
     owners = set((text or "").lower().replace(",", " ").split()) - {"false", "no", "off", "none"}
-    if wrong := sorted(owner for owner in owners if not re.fullmatch(f"[0-9a-f]{{12}}|{UNKNOWN}", owner)):
+    if wrong := sorted(owner for owner in owners if not re.fullmatch(f"{ID_PATTERN}|{UNKNOWN}", owner)):
         raise BadParameters(
             f"adopt has {wrong[0]!r}; expected an installation ID or {UNKNOWN}. Run prune-backups without adopt, and "
             "its plan shows the values. Nothing was removed."

@@ -17,9 +17,12 @@ from steps.backups.catalog.origin import origin_fields
 from steps.backups.pruning.record import record_key
 from steps.backups.recovery.target import find_plan
 from steps.clients.kube import installation
+from steps.clients.kube.api import KubeApi
+from steps.clients.kube.errors import Forbidden
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model import client
 from steps.cluster.model.resource import Cluster
+from steps.core import own_pod
 from steps.core.errors import BadParameters, Refused
 from steps.runbooks.prune_backups.step import ANNOTATION, prune_backups
 from tests.help.cluster.installation import US, in_our_pod
@@ -30,6 +33,9 @@ from tiphys.runs.backups import decisions
 
 NUMBERS = itertools.count()
 THEM = installation.fingerprint(b"their CA")
+OURS, TWIN = (US + installation.fingerprint(uid) for uid in (b"our namespace", b"their namespace"))
+"""Two installations that share a CA. Up to 0.10.0, both had the ID `US`."""
+OUR_GROUP, THEIR_GROUP = (f"{digit * 8}-0000-0000-0000-000000000000:1" for digit in "12")
 ONE = "keep-last=1 keep-daily=0 keep-weekly=0 keep-monthly=0"
 
 
@@ -111,7 +117,7 @@ def test_kubeconfig_and_pod_give_the_same_id(tmp_path):
         for current, expected in (("a", ""), ("b", US)):
             document = {"current-context": current, "contexts": contexts, "clusters": clusters}
             (tmp_path / "config").write_text(json.dumps(document))
-            assert installation.installation_id(str(tmp_path / "config")) == expected
+            assert installation.configured_id(str(tmp_path / "config")) == expected
 
 
 @pytest.mark.quick_cases("same location-", "same location-81533eba56ba")
@@ -255,3 +261,96 @@ def test_recreated_cluster_recovers_from_the_lost_installation(root):
     cluster = {"metadata": {"creationTimestamp": empty.created.isoformat()}}
     kube = SimpleNamespace(namespace="tiphys", find_cluster=lambda _: Cluster(cluster))
     assert recovery(root, kube=kube, into="demo") == (backup, lost.archive.history.name)
+
+
+@pytest.fixture
+def upgraded(monkeypatch):
+    monkeypatch.setenv(installation.VARIABLE, OURS)
+
+
+@pytest.fixture
+def in_namespace(api, monkeypatch):
+    """A function that creates a namespace, and lets the test run as a pod in it. The CA stays the same."""
+
+    def enter(name):
+        with api.connect() as kube:
+            kube.create("namespaces", {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
+        monkeypatch.setenv("KUBECONFIG", str(api.settings.kubeconfig))
+        for variable in own_pod.VARIABLES.values():
+            monkeypatch.setenv(variable, name)
+
+    return enter
+
+
+@pytest.mark.slow
+def test_installations_that_share_a_ca_keep_each_others_backups_and_binlogs(root, age, prune, in_namespace):
+    in_namespace("east")
+    east = installation.installation_id()
+    archive(root, 200, east)
+    for days in (9, 0.5):
+        put_backup(root, days, owner=east)
+    theirs = set(root.keys(""))
+    in_namespace("west")
+    _, newest = (put_backup(root, days, owner=installation.installation_id()) for days in (2, 1))
+    age()
+    outputs = prune(root)
+    assert theirs <= set(root.keys(""))
+    assert outputs.removed == 1 and latest(root) == newest
+    assert f"adopt={east}" in outputs.plan and prune(root, adopt=east).removed
+
+
+@pytest.mark.variation
+def test_step_that_may_not_read_its_namespace_backs_up_but_does_not_prune(root, prune, in_namespace, monkeypatch):
+    def deny(*_):
+        raise Forbidden("access denied")
+
+    in_namespace("unreadable")
+    monkeypatch.setattr(KubeApi, "get", deny)
+    assert installation.installation_id() == installation.configured_id()
+    with pytest.raises(Refused, match="tiphys-executor"):
+        prune(root)
+
+
+@pytest.mark.variation
+def test_manifest_shows_a_second_site_of_the_last_release_the_owner_that_it_knows(root):
+    name = put_backup(root, 1, owner=OURS)
+    assert json.loads(root.get(f"backups/{name}/tiphys.json"))["owner"] == US
+    assert [backup.owner for backup in read_catalog(root).backups] == [OURS]
+
+
+@pytest.mark.variation
+def test_upgrade_keeps_the_last_rules_and_goes_on_pruning_backups_with_the_short_id(root, prune, monkeypatch):
+    older = [put_backup(root, 2 + minutes / 1440, owner=US) for minutes in range(8)]
+    assert prune(root, "keep-last=8").removed == 0
+    monkeypatch.setenv(installation.VARIABLE, OURS)
+    assert prune(root, annotation=None).removed == 0 and latest(root) == older[0]
+    newest = put_backup(root, 1, owner=OURS)
+    assert prune(root, annotation="").removed == 1
+    prune(root)
+    assert names(root) == {newest}
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize(
+    "evidence", [(0.5, TWIN), (0.5, US), (7, US)], ids=["upgraded", "not yet upgraded", "alternating backups"]
+)
+def test_short_id_of_a_shared_ca_is_ours_only_within_our_group(root, prune, upgraded, evidence):
+    put_backup(root, 8, owner=US, gtids=OUR_GROUP)
+    put_backup(root, 6, owner=US, gtids=OUR_GROUP)
+    theirs = {put_backup(root, days, owner=US, gtids=THEIR_GROUP) for days in (3, 4, 5)}
+    theirs.add(put_backup(root, evidence[0], owner=evidence[1], gtids=THEIR_GROUP))
+    ours = put_backup(root, 1, owner=OURS, gtids=OUR_GROUP)
+    assert latest(root) == ours
+    assert "adopt=" in prune(root).plan and names(root) == {ours, *theirs}
+    ours = put_backup(root, 0.1, owner=OURS, gtids=OUR_GROUP)
+    for _ in range(2):
+        prune(root)
+    assert names(root) == {ours, *theirs}
+    assert prune(root, adopt=US).removed
+
+
+@pytest.mark.variation
+def test_latest_in_a_recreated_namespace_is_not_the_last_backup_with_the_short_id(root, upgraded):
+    put_backup(root, 5, owner=US)
+    newest = put_backup(root, 1, owner=TWIN)
+    assert latest(root) == newest

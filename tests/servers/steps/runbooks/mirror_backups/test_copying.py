@@ -238,6 +238,19 @@ def test_backups_of_another_installation_need_an_adoption(site):
 
 
 @pytest.mark.variation
+def test_mirror_of_a_short_id_continues_with_the_first_installation_that_completes_it(site):
+    short, ours, other = "a" * 12, "a" * 12 + "1" * 12, "a" * 12 + "2" * 12
+    first = site.back_up(owner=short)
+    site.mirror()
+    second = site.back_up(owner=ours)
+    site.mirror()
+    assert site.listed() == [second, first]
+    site.back_up(owner=other)
+    with pytest.raises(Refused, match=f"adopt={other}"):
+        site.mirror()
+
+
+@pytest.mark.variation
 @pytest.mark.parametrize("seed", [pytest.param(n, marks=[pytest.mark.soak] * (n > 2)) for n in range(1, 21)])
 def test_all_that_is_listed_can_be_read_after_any_interruption(site, seed):
     chance = random.Random(seed)
