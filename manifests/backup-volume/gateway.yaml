@@ -94,7 +94,7 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
         - name: proxy
-          image: registry.invalid/tiphys/step:0.10.0
+          image: registry.invalid/tiphys/step:0.11.0
           command: [python, -m, steps.backups.volume.proxy, /data/tiphys, "127.0.0.1:7071"]
           ports:
             - {name: http, containerPort: 7070}
