@@ -1,11 +1,11 @@
-"""The webhook EventSource, with one endpoint per triggerable runbook, one for alerts, and a shared bearer token."""
+"""The webhook EventSource, with one endpoint per triggerable runbook, and one for alerts that has its own token."""
 
 from collections.abc import Iterable
 from typing import Any
 
 from eventsources.manifest import manifest, source_patch
 from eventsources.nulls import WEBHOOK_PARAMETERS, null_filter
-from eventsources.scopes import ALERTS_ROUTE, route_scopes
+from eventsources.scopes import ALERTS_ROUTE, route_scopes, secret_of
 from eventsources.triggerable import Runbook, triggerable
 from workflows.building.security import events_pod
 
@@ -20,8 +20,6 @@ LARGEST_ALERTS = 2 * 1024 * 1024
 
 The event bus must accept messages that are a third larger, because events are base64-encoded.
 """
-TOKEN = {"name": "tiphys-webhook", "key": "token"}
-"""Secret reference for the bearer token that callers must send, unless the route's scope has its own."""
 
 CERTIFICATE = "tiphys-webhook-tls"
 """Name of the kubernetes.io/tls Secret that the webhook-tls overlay uses."""
@@ -60,7 +58,7 @@ def _endpoint(name: str) -> dict[str, Any]:
         "endpoint": f"/{name}",
         "method": "POST",
         "port": str(PORT),
-        "authSecret": TOKEN,
+        "authSecret": {"name": secret_of(route_scopes().get(name)), "key": "token"},
         "maxPayloadSize": LARGEST_BODY,
     }
 

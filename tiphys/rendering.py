@@ -105,6 +105,7 @@ class Rendering:
         }
         files |= reference_pages([manifest for _, _, manifest in modules])
         base_objects = [item for path, item in objects.items() if not path.startswith("../")]
+        base_objects += pack.node_objects()
         files[SETTINGS_PAGE] = settings_page(base_objects)
         files[rights.PAGE] = rights.rights_page(base_objects, overlays_of(base))
         files[page.PAGE], files[dashboard.PAGE] = page.metrics_page(), dashboard.dashboard()

@@ -92,7 +92,8 @@ events:
 
 # The scopes that have their own webhook token: any of alerts, harmless and changes. Create each one's Secret first. It
 # is named like the webhook's Secret, followed by -SCOPE. See docs/webhook.md#token-scopes.
-tokenScopes: []
+# `auto` is [alerts], except that `helm upgrade` keeps the scopes of an existing webhook.
+tokenScopes: auto
 
 # The bus that the chart creates if events.namespace is empty. To change these values later, see docs/helm.md.
 eventBus:

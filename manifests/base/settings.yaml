@@ -11,6 +11,9 @@ metadata:
     app.kubernetes.io/part-of: tiphys
     # Lets Argo read s3-prefix, which is part of the keys of reports.
     workflows.argoproj.io/configmap-type: Parameter
+  annotations:
+    # Tells `tiphys token` which scopes of the webhook have their own Secret.
+    tiphys.dev/token-scopes: alerts
 data:
   # Maximum number of concurrent runbook runs. Further runs wait.
   max-concurrent-runs: "4"

@@ -10,16 +10,8 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 nameSuffix: -NAMESPACE
 resources:
-  - ../base
+  - roles.yaml
   - namespace-source.yaml
-patches:
-  - target:
-      labelSelector: tiphys.dev/part!=nodes
-    patch: |
-      $patch: delete
-      kind: Any
-      metadata:
-        name: any
 replacements:
   - source:
       kind: ConfigMap

@@ -13,6 +13,7 @@ from typing import Any
 import yaml
 
 from tests.help import PROJECT, waiting
+from tiphys.install import pack
 
 Object = dict[str, Any]
 RecordDrain = Callable[..., None]
@@ -36,9 +37,10 @@ class CommandFailed(Exception):
 
 @functools.cache
 def base() -> tuple[Object, ...]:
-    """Return the objects in manifests/base, except Argo's custom resources."""
+    """Return the objects in manifests/base and the node permissions, except Argo's custom resources."""
     rendered = subprocess.run(["kubectl", "kustomize", str(BASE)], capture_output=True, text=True, check=True)
-    return tuple(item for item in yaml.safe_load_all(rendered.stdout) if "argoproj.io" not in item["apiVersion"])
+    objects = [*yaml.safe_load_all(rendered.stdout), *pack.node_objects()]
+    return tuple(item for item in objects if "argoproj.io" not in item["apiVersion"])
 
 
 @dataclass(frozen=True)

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from importlib.metadata import version
 from typing import Any
 
-from eventsources.scopes import route_scopes
+from eventsources.scopes import route_scopes, separate_tokens
 from steps.backups import key_policy
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
@@ -39,9 +39,10 @@ def documents(base: Iterable[Object]) -> dict[str, Object]:
     """Return the content of each generated file, by its path in the chart.
 
     Args:
-        base: The objects of manifests/base.
+        base: The objects of manifests/base, and the node permissions.
     """
     moved = kustomize.in_namespace(list(base), NAMESPACE)
+    separate_tokens(moved, ())  # The chart's templates apply the value `tokenScopes`.
     objects = _with_placeholders(moved)
     files = {"Chart.yaml": _metadata(), "values.schema.json": schema.values_schema(objects)}
     files[f"{OBJECTS}/Chart.yaml"] = _subchart_metadata()

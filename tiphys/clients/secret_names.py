@@ -1,6 +1,6 @@
 """Finds the names of Secrets that depend on the values of an installation."""
 
-from eventsources.scopes import ANNOTATION
+from eventsources.scopes import recorded_scopes
 from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.metadata import Meta
 from steps.clients.s3.settings import CONFIG_MAP
@@ -20,7 +20,7 @@ def secret_name(cluster: UserClient, default: str) -> str:
 
 def token_scopes(cluster: UserClient) -> list[str]:
     """Return the scopes of the webhook whose tokens have their own Secrets."""
-    return [scope for scope in _annotations(cluster).get(ANNOTATION, "").split(",") if scope]
+    return recorded_scopes(_annotations(cluster))
 
 
 def _annotations(cluster: UserClient) -> dict[str, str]:

@@ -19,8 +19,8 @@ lazy from tiphys.rendering import Rendering, not_honoured
 def render(only_check: bool, out: Path) -> None:
     """Generate the manifests and the Helm chart from workflows/.
 
-    The command also checks that the local platform supports every field. To install the manifests by hand, run `kubectl
-    apply -k manifests/base`.
+    The command also checks that the local platform supports every field. To install the manifests by hand, see
+    docs/helm.md#kustomize.
     """
     try:
         rendering = Rendering.of_project(out / "base")

@@ -5,7 +5,6 @@ Unsupported fields are errors. A test compares the output with `kubectl kustomiz
 
 import functools
 import pickle
-import re
 from collections.abc import Iterable
 from pathlib import Path
 from typing import cast
@@ -13,14 +12,14 @@ from typing import cast
 import yaml
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from tiphys.merge_patch import merge
 
 KUSTOMIZATION = "kustomization.yaml"
 CLUSTER_WIDE = frozenset({"Namespace", "ClusterRole", "ClusterRoleBinding", "CustomResourceDefinition"})
 """The cluster-scoped kinds that Tiphys installs."""
-_ONE_LABEL = re.compile(r"[\w./-]+=[\w.-]+")
+_DEFAULT_NAMESPACE = "tiphys"
+"""The namespace that the subjects of the bindings have in the files."""
 _KNOWN = frozenset({"apiVersion", "kind", "namespace", "resources", "components", "patches", "configurations"})
 
 
@@ -75,11 +74,7 @@ def _build(folder: Path, onto: list[Object]) -> list[Object]:
     for name in kustomization.get("components", []):
         objects = _build(folder / name, objects)
     for patch in kustomization.get("patches", []):
-        if _deletes_by_label(patch):
-            label, _, value = patch["target"]["labelSelector"].partition("=")
-            objects = [manifest for manifest in objects if Meta(manifest).labels.get(label) != value]
-        else:
-            _apply(objects, patch, folder)
+        _apply(objects, patch, folder)
     if "namespace" in kustomization:
         objects = _moved(objects, kustomization["namespace"])
     return objects
@@ -96,7 +91,7 @@ def in_namespace(objects: list[Object], namespace: str) -> list[Object]:
 def _moved(objects: list[Object], namespace: str) -> list[Object]:
     """Move the objects to `namespace`, copying only the parts that change."""
     moved = [{**manifest, "metadata": dict(manifest["metadata"])} for manifest in objects]
-    old_namespaces = {manifest["metadata"].get("namespace") for manifest in moved} - {None}
+    old_namespaces = {_DEFAULT_NAMESPACE, *(manifest["metadata"].get("namespace") for manifest in moved)} - {None}
     for manifest in moved:
         if manifest["kind"] == "Namespace":
             manifest["metadata"]["name"] = namespace
@@ -138,13 +133,6 @@ def _read(path: Path) -> list[Object]:
 def _parsed(text: str) -> list[Object]:
     # Use PyYAML's C loader if it is available, because it is ten times as fast as the Python loader.
     return list(filter(None, yaml.load_all(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))))
-
-
-def _deletes_by_label(patch: Object) -> bool:
-    """Return whether an inline patch deletes the objects that have one label with one value."""
-    target = patch.get("target", {})
-    has_one_label = set(target) == {"labelSelector"} and _ONE_LABEL.fullmatch(target["labelSelector"]) is not None
-    return has_one_label and [each.get("$patch") for each in _parsed(patch.get("patch", ""))] == ["delete"]
 
 
 def _apply(objects: list[Object], patch: Object, folder: Path) -> None:

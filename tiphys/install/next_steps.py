@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from eventsources.scopes import ALERTS_ROUTE
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.kubectl import FIELD_MANAGER_OPTION
@@ -56,10 +57,10 @@ def webhook(objects: list[Object], options: InstallOptions, example: str, *, is_
             continue
         namespace = Meta(source).namespace
         service = f"{name_of(source)}-eventsource-svc"
-        if any(item["authSecret"] != route["authSecret"] for item in routes.values()):
-            yield "\nThe webhook's tokens have scopes. To read the token for check-cluster:"
-        else:
-            yield f"\nThe webhook's bearer token {'is new' if is_new else 'has not changed'}. To read it:"
+        yield "\nThe webhook has a new token." if is_new else "\nThe webhook's tokens have not changed."
+        if ALERTS_ROUTE in routes:
+            yield f"Alertmanager needs the one in Secret {routes[ALERTS_ROUTE]['authSecret']['name']}."
+        yield "To read the one for check-cluster:"
         yield f"  TOKEN=$(kubectl -n {namespace} get secret {route['authSecret']['name']} \\"
         yield "    -o jsonpath='{.data.token}' | base64 -d)"
         if options.host:

@@ -9,7 +9,7 @@ from importlib.metadata import version
 from pathlib import Path
 
 import tiphys
-from eventsources.scopes import separate_tokens
+from eventsources.scopes import AUTO_SCOPES, DEFAULT_SCOPES, separate_tokens
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
@@ -71,9 +71,10 @@ class InstallOptions:
         repository_missing: Whether the tiphys-artifacts repository neither exists nor is created by this install.
         volume: The backup volume, with the keys of the chart's value `backupVolume`.
         delegation: Whether to include the admission policy and the delegates' Roles, or None to keep the saved option.
+        token_scopes: The scopes that have their own token, unless `values` lists them.
 
-    `node_permissions`, `suffixed`, `repository_missing` and the `own_*` flags are not saved. Each install derives them
-    from the cluster.
+    `node_permissions`, `suffixed`, `repository_missing`, `token_scopes` and the `own_*` flags are not saved. Each
+    install derives them from the cluster.
     """
 
     overlays: tuple[str, ...] = DEFAULT
@@ -95,6 +96,7 @@ class InstallOptions:
     repository_missing: bool = False
     volume: dict[str, str] = field(default_factory=dict, hash=False)
     delegation: bool | None = None
+    token_scopes: tuple[str, ...] = DEFAULT_SCOPES
 
     def remembered(self) -> dict[str, str]:
         """Serialize the options as ConfigMap data, so that a later install can reuse them."""
@@ -175,6 +177,7 @@ def load(options: InstallOptions, namespace: str) -> Pack:  # noqa: C901
     try:
         objects = kustomize.build_layers([folder() / "base", *components], namespace)
         objects += kustomize.in_namespace(kustomize.read(folder() / "namespace.yaml"), namespace)
+        objects += kustomize.in_namespace(node_objects(), namespace)
     except kustomize.KustomizeError as error:
         raise ToolError(str(error)) from error
     objects = [manifest for manifest in objects if _is_selected(manifest, options)]
@@ -189,9 +192,11 @@ def load(options: InstallOptions, namespace: str) -> Pack:  # noqa: C901
             _set_repository(manifest, options.repository)
         if manifest["kind"] == "NetworkPolicy" and options.s3_port:
             _open_port(manifest, options.s3_port)
+    values = json.loads(options.values or "{}")
     if options.values:
-        pod_values.apply(objects, json.loads(options.values))
-        separate_tokens(objects, json.loads(options.values).get("tokenScopes", []))
+        pod_values.apply(objects, values)
+    scopes = values.get("tokenScopes", AUTO_SCOPES)
+    separate_tokens(objects, options.token_scopes if scopes == AUTO_SCOPES else scopes)
     objects = images.adapt(objects, options.step_image, options.pull_secret)
     objects = instance.assign(objects, options.instance_id)
     objects = stagger(objects, namespace)
@@ -211,6 +216,11 @@ def load(options: InstallOptions, namespace: str) -> Pack:  # noqa: C901
         objects += delegation.build(objects, namespace, options.instance_id)
     pod_values.add_common_labels(objects, options.values)
     return Pack(version("tiphys"), namespace, sorted(objects, key=sort_key))
+
+
+def node_objects() -> list[Object]:
+    """Return the ClusterRoles and bindings of the node permissions, which the base does not contain."""
+    return kustomize.read(folder() / "node-permissions" / "roles.yaml")
 
 
 def gateway_objects() -> list[Object]:

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from eventsources.scopes import SCOPES
+from eventsources.scopes import AUTO_SCOPES, SCOPES
 from steps.clients.kube.api import Object
 from steps.cluster.model.policy import declaration
 from tiphys.install.pod_values import REMOVE, SIZES
@@ -144,7 +144,7 @@ def _pod_values(**bus: Object) -> Object:
         "omitRunAsUser": _BOOLEAN,
         "allowEviction": _BOOLEAN,
         "eventBus": _fields(persistence=volume, **bus),
-        "tokenScopes": {"type": "array", "items": {"enum": list(SCOPES)}},
+        "tokenScopes": {"type": ["array", "string"], "pattern": f"^{AUTO_SCOPES}$", "items": {"enum": list(SCOPES)}},
     }
 
 

@@ -2,14 +2,16 @@
 
 from dataclasses import dataclass, replace
 
+from eventsources.scopes import DEFAULT_SCOPES, recorded_scopes
 from steps.clients.kube.errors import Forbidden, NotFound
+from steps.clients.kube.metadata import Meta
 from steps.clients.s3.settings import SECRET
 from tiphys.clients.objects import ObjectClient
 from tiphys.errors import ToolError
 from tiphys.install import applyset, artifacts, credentials, existing, images, instance, node_permissions, ownership
 from tiphys.install.existing import Existing
 from tiphys.install.pack import GITHUB, SIZES, TLS, InstallOptions
-from tiphys.install.shared_bus import check_namespace
+from tiphys.install.shared_bus import SENSOR_ROLE, check_namespace
 
 NONE = "none"
 """Value of `--events-namespace` that stops using a shared event bus."""
@@ -79,6 +81,7 @@ def select(
         own_bus=not events or _may_own_bus(kube.within(events_namespace), kube.namespace),
         own_namespace=_may_own_namespace(kube),
         repository_missing=s3 is None and not existing.find(kube, "v1", "ConfigMap", artifacts.CONFIG_MAP),
+        token_scopes=_token_scopes(kube, found),
     )
     return Selection(options, leaves_nodes)
 
@@ -120,6 +123,12 @@ def _events(kube: ObjectClient, saved: InstallOptions, parts: Parts) -> tuple[bo
     if parts.events_namespace:
         return True, "" if parts.events_namespace == kube.namespace else parts.events_namespace
     return parts.events or saved.events, saved.events_namespace
+
+
+def _token_scopes(kube: ObjectClient, found: Existing) -> tuple[str, ...]:
+    """Return the scopes with their own token. An existing webhook keeps its tokens, because its callers have them."""
+    has_webhook = existing.find(kube, f"{node_permissions.RBAC}/v1", "RoleBinding", SENSOR_ROLE) is not None
+    return tuple(recorded_scopes(Meta(found.settings or {}).annotations)) if has_webhook else DEFAULT_SCOPES
 
 
 def _needing_events(requested: InstallOptions) -> str:

@@ -15,7 +15,7 @@ PAGE = "../../docs/rights.md"
 """Path of the generated RBAC reference, relative to manifests/base."""
 
 _HEAD = """\
-<!-- Rendered by `tiphys render` from manifests/base; change the roles there, not this page. -->
+<!-- Rendered by `tiphys render` from manifests/; change the roles there, not this page. -->
 # RBAC permissions
 
 Each component of Tiphys runs under its own ServiceAccount, with only the permissions that it uses. A test checks that
@@ -101,7 +101,7 @@ def rights_page(objects: Iterable[Object], overlays: Mapping[str, int]) -> str:
     """Return the page in Markdown.
 
     Args:
-        objects: The objects in manifests/base.
+        objects: The objects in manifests/base, and the node permissions.
         overlays: The number of objects that each overlay builds, by overlay name.
     """
     manifests = list(objects)
@@ -129,7 +129,7 @@ def rights_page(objects: Iterable[Object], overlays: Mapping[str, int]) -> str:
         "",
         f"These ServiceAccounts use S3: {', '.join(f'`{account}`' for account in sorted(with_s3))}.",
         "",
-        "`tiphys install` applies these objects, plus one ConfigMap and one Secret that it generates:",
+        "`tiphys install` applies these objects, plus one ConfigMap and the webhook's Secrets, which it generates:",
         "",
         "| kind | objects |",
         "| --- | --- |",

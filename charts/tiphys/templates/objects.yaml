@@ -1,4 +1,5 @@
 {{- include "tiphys.checkValues" . }}
+{{- include "tiphys.defaultTokenScopes" . }}
 {{- $folders := list "kit" }}
 {{- if .Values.nodePermissions.enabled }}
   {{- $folders = append $folders "nodes" }}

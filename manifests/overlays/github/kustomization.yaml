@@ -8,4 +8,3 @@ resources:
   - ../../base
 components:
   - component
-  - ../../node-permissions/without

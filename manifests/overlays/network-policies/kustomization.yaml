@@ -6,4 +6,3 @@ resources:
   - ../../base
 components:
   - component
-  - ../../node-permissions/without

@@ -7,4 +7,3 @@ resources:
   - ../../base
 components:
   - component
-  - ../../node-permissions/without

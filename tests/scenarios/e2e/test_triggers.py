@@ -6,6 +6,7 @@ import shutil
 import pytest
 import requests
 
+from eventsources.scopes import route_scopes
 from steps.clients.kube.workflows import suspended_nodes
 from steps.clients.mysql.connection import query
 from steps.cluster.model.labels import GAME_DAY_LABEL
@@ -28,7 +29,8 @@ def set_metadata(runs, field, key, value):
 
 
 def post(platform, route, body):
-    headers = {"Authorization": f"Bearer {platform.tiphys('token').stdout.strip()}"}
+    token = platform.tiphys("token", f"--scope={route_scopes()[route]}").stdout.strip()
+    headers = {"Authorization": f"Bearer {token}"}
     with platform.webhook_url() as url:
         requests.post(f"{url}/{route}", json=body, headers=headers, timeout=60)
 

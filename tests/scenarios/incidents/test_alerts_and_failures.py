@@ -67,7 +67,7 @@ def primary_after_the_last_incident(platform: Platform, cluster: str) -> Member:
 
 
 def test_alert_from_alertmanager_gives_one_report(platform: Platform, demo: str, tmp_path: Path) -> None:
-    token, before = platform.tiphys("token").stdout.strip(), len(runs(platform, "dispatch-alerts"))
+    token, before = platform.tiphys("token", "--scope=alerts").stdout.strip(), len(runs(platform, "dispatch-alerts"))
 
     def fire() -> None:
         with alertmanager(tmp_path, platform.webhook_port, token) as post:

@@ -11,6 +11,7 @@ from typing import Any
 from aiohttp import web
 
 from eventsources.nulls import GITHUB_PARAMETERS, WEBHOOK_PARAMETERS, nullable_parameters
+from eventsources.scopes import ALERTS_ROUTE
 from tiphys.argo.arguments import parameter_errors
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError, NotFound
@@ -134,12 +135,13 @@ class Gateway:
     async def _authorise(self, request: web.BaseRequest, endpoint: Endpoint) -> None:
         expected = await self._secret(endpoint)
         kind, _, token = request.headers.get("Authorization", "").partition(" ")
+        command = "tiphys token --scope alerts" if request.path == f"/{ALERTS_ROUTE}" else "tiphys token"
         if kind != "Bearer":
             message = (
-                "missing bearer token; send the header 'Authorization: Bearer TOKEN' (run `tiphys token` to print it)"
+                f"missing bearer token; send the header 'Authorization: Bearer TOKEN' (run `{command}` to print it)"
             )
         elif not hmac.compare_digest(token.encode(errors="surrogateescape"), expected):
-            message = "invalid bearer token; run `tiphys token` to print the correct one"
+            message = f"invalid bearer token; run `{command}` to print the correct one"
         else:
             return
         raise HttpProblem(HTTPStatus.UNAUTHORIZED, message, {"WWW-Authenticate": "Bearer"})

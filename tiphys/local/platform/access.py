@@ -1,11 +1,13 @@
-"""Credentials for the local platform: the API server token, the kubeconfig and the webhook token."""
+"""Credentials for the local platform: the API server token, the kubeconfig and the webhook's tokens."""
 
 import base64
 import secrets
+from contextlib import suppress
 from typing import Any
 
 import yaml
 
+from eventsources.scopes import DEFAULT_SCOPES, secret_of
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import AlreadyExists
 from tiphys.local.api.objects import opaque_secret
@@ -46,11 +48,9 @@ def write_kubeconfig(settings: Settings) -> None:
     write_whole(settings.kubeconfig, text)
 
 
-async def ensure_webhook_secret(kube: Kube) -> bool:
-    """Create the Secret that holds the webhook bearer token. Return False if it already exists."""
-    secret = opaque_secret({"name": WEBHOOK_SECRET, "namespace": NAMESPACE}, {WEBHOOK_KEY: secrets.token_urlsafe(32)})
-    try:
-        await kube.create("secrets", secret)
-    except AlreadyExists:
-        return False
-    return True
+async def ensure_webhook_secrets(kube: Kube) -> None:
+    """Create the Secrets with the webhook's bearer tokens, unless they exist."""
+    for name in (WEBHOOK_SECRET, *map(secret_of, DEFAULT_SCOPES)):
+        secret = opaque_secret({"name": name, "namespace": NAMESPACE}, {WEBHOOK_KEY: secrets.token_urlsafe(32)})
+        with suppress(AlreadyExists):
+            await kube.create("secrets", secret)

@@ -57,13 +57,13 @@ def base_folder() -> Path | None:
     return None
 
 
-def read_folder(folder: Path) -> list[dict[str, Any]]:
-    """Return the objects in `folder` in the order in which to apply them.
+def read_folder(folder: Path, *more_files: Path) -> list[dict[str, Any]]:
+    """Return the objects in `folder` and `more_files`, in the order in which to apply them.
 
     If the folder has a kustomization, read only the resources that it lists.
     """
     objects = []
-    for file in _files(folder):
+    for file in (*_files(folder), *more_files):
         try:
             documents = list(yaml.load_all(file.read_text(), _LOADER))
         except (OSError, yaml.YAMLError) as error:

@@ -17,7 +17,7 @@ from tiphys.local.api.errors import AlreadyExists, ApiError, NotFound
 from tiphys.local.kubelet.nodes import node_names
 from tiphys.local.mysql.packages import MySQL, MySQLUnavailable, data_template, ensure
 from tiphys.local.platform import addresses
-from tiphys.local.platform.access import ensure_webhook_secret, write_kubeconfig
+from tiphys.local.platform.access import ensure_webhook_secrets, write_kubeconfig
 from tiphys.local.platform.manifests import Applied, ManifestError, apply, base_folder, read_folder
 from tiphys.local.platform.readiness import Readiness, read_readiness
 from tiphys.local.platform.record import STAMP, STATE_FORMAT, Record, is_up, other_files, read_format, write_format
@@ -172,21 +172,21 @@ async def prepare_mysql(show: Show) -> MySQL:
 
 
 async def prepare_api(settings: Settings, kube: Kube, show: Show) -> Applied | None:
-    """Create the namespaces and the webhook Secret, then apply the manifests. Return None if there are none."""
+    """Create the namespaces and the webhook's Secrets, then apply the manifests. Return None if there are none."""
     await _wait_for_leftover_cleanup(settings)
     await kube.wait_ready(SECONDS)
     for name in ("default", "kube-system", NAMESPACE):
         namespace: dict[str, Any] = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
         with contextlib.suppress(AlreadyExists):
             await kube.create("namespaces", namespace)
-    await ensure_webhook_secret(kube)
+    await ensure_webhook_secrets(kube)
     await remove_node_objects(kube, settings)
     folder = base_folder()
     if folder is None:
         message = "manifests/base not found; run `tiphys render`, then `tiphys up` again"
         show("manifests", Readiness("absent", message))
         return None
-    applied = await apply(kube, read_folder(folder))
+    applied = await apply(kube, read_folder(folder, *folder.parent.glob("node-permissions/roles.yaml")))
     show("manifests", Readiness("ready", str(applied)))
     return applied
 

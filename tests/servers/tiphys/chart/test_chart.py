@@ -138,12 +138,12 @@ def test_output_depends_only_on_the_values(helm: Helm, custom_text: str) -> None
     # Another is the delegates' Roles, which wait for the policy if Helm can see the cluster.
     delegation = {"delegation": {"enabled": True}}
     assert helm.text(delegation) == helm.text(delegation)
-    # The step image's repository is looked up only if the values omit it.
+    # The step image's repository is looked up only if the values omit it, and the token scopes only with `auto`.
     # The last is the event bus, which keeps its streamConfig if Helm can see the cluster. Argo CD passes only the APIs.
     events = {"events": {"enabled": True}}
     with_api = ("template", "tiphys", CHART, "--namespace=team-a", "--api-versions=argoproj.io/v1alpha1/EventBus")
     assert helm.run(*with_api, helm.image, values=events) == helm.text(events)
-    exceptions = ("backup-volume.yaml", "_delegation.tpl", "_image.tpl", "_stream.tpl")
+    exceptions = ("backup-volume.yaml", "_delegation.tpl", "_image.tpl", "_stream.tpl", "_tokens.tpl")
     source = "".join(path.read_text() for path in (CHART / "templates").iterdir() if path.name not in exceptions)
     assert (
         re.findall(r"\b(?:lookup|rand\w+|uuidv4|now|gen[A-Z]\w+|Capabilities|Revision|Is(?:Install|Upgrade))\b", source)
@@ -174,7 +174,7 @@ def test_existing_secrets_replace_every_reference(custom: Objects) -> None:
     references = {(item["name"], item["key"]) for item in values_at(objects, "secretKeyRef")}
     assert {name for name, _ in references} == {"team-s3", "123"}
     assert {("team-s3", "secretKey"), ("123", "key")} <= references
-    assert {item["name"] for item in values_at(objects, "authSecret")} == {"tiphys-s3"}
+    assert {item["name"] for item in values_at(objects, "authSecret")} == {"tiphys-s3", "tiphys-s3-alerts"}
     (rule,) = [rule for rule in custom["Role", "tiphys-notify"]["rules"] if rule["resources"] == ["secrets"]]
     assert rule["resourceNames"] == ["team-notify"]
     annotations = custom["ConfigMap", "tiphys-settings"]["metadata"]["annotations"]

@@ -36,7 +36,8 @@ def test_install_change_overlays_and_uninstall_leave_nothing_behind(kube: Object
     text = install(
         "--s3-bucket", "reports", "--s3-endpoint", "http://127.0.0.1:9", "--s3-keys", "stdin", stdin="K\nS3CRET"
     )
-    own = {("Secret", "tiphys-webhook"), ("Secret", "tiphys-s3"), ("ConfigMap", "artifact-repositories")}
+    own = {("Secret", name) for name in ("tiphys-webhook", "tiphys-webhook-alerts", "tiphys-s3")}
+    own.add(("ConfigMap", "artifact-repositories"))
     assert installed(kube) == wanted | own
     token = kube.secret("tiphys-webhook")["token"]
     assert kube.secret("tiphys-s3")["secretKey"] == "S3CRET"

@@ -11,7 +11,7 @@ from tests.help.local.apiserver import needs_kubectl
 from tests.help.tiphys.overlays import MANIFESTS, named
 from tiphys.clients.objects import ObjectClient
 from tiphys.clients.user import Address
-from tiphys.install import applyset, artifacts, kustomize, parts
+from tiphys.install import applyset, artifacts, kustomize, pack, parts
 from tiphys.install.plan import make_plan
 from tiphys.local.api.client import Kube
 from tiphys.local.platform import manifests
@@ -32,7 +32,7 @@ def build(folder, namespace, **paths):
 
 
 def expected(part, namespace, folder="base"):
-    objects = kustomize.in_namespace(kustomize.build(MANIFESTS / folder), namespace)
+    objects = kustomize.in_namespace([*kustomize.build(MANIFESTS / folder), *pack.node_objects()], namespace)
     selected = [item for item in objects if parts.part_of(item) == part]
     if part == parts.NODES:
         for item in selected:
@@ -73,7 +73,7 @@ def test_node_permissions_without_the_transformer_bind_no_account(tmp_path):
 
 @needs_kubectl
 @pytest.mark.soak
-def test_three_parts_in_one_kustomization_give_the_base(tmp_path):
+def test_three_parts_in_one_kustomization_give_all_objects(tmp_path):
     folders = ["kit", "events", "node-permissions"]
     objects = build(tmp_path, "team-b", resources=folders, transformers=["node-permissions/names"])
     wanted = [item for part in (parts.KIT, parts.EVENTS, parts.NODES) for item in expected(part, "team-b")]

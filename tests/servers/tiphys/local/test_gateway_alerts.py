@@ -22,7 +22,7 @@ def gateway(api, kube):
     templates = [module.build().to_dict() for module in (dispatch_alerts, dispatch_failure)]
     templates.append({**templates[0], "metadata": {"name": "incident-report"}})
     objects = {
-        "secrets": [secret()],
+        "secrets": [secret(), secret() | {"metadata": {"name": "tiphys-webhook-alerts"}}],
         "configmaps": [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "tiphys-incidents"}}],
         "innodbclusters": [new_cluster("db", ClusterRequest(3, 2, version="9.7.1"))],
         "workflowtemplates": templates,

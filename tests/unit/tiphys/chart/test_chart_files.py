@@ -38,7 +38,8 @@ def test_a_chart_object_without_a_source_is_reported_and_deleted(tmp_path: Path)
 
 def test_schema_defaults_and_manual_list_the_same_values() -> None:
     def names(tree: dict) -> set[str]:
-        nested = {name: keys for name, keys in tree.items() if keys and name not in ("settings", "resources")}
+        mappings = {name: keys for name, keys in tree.items() if isinstance(keys, dict)}
+        nested = {name: keys for name, keys in mappings.items() if keys and name not in ("settings", "resources")}
         return (tree.keys() - nested.keys()) | {f"{name}.{key}" for name, keys in nested.items() for key in keys}
 
     schema = files.documents([])["values.schema.json"]["properties"]

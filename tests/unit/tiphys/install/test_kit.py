@@ -155,3 +155,8 @@ def test_only_templates_with_artifacts_get_the_own_repository_and_the_base_has_n
 def test_released_folders_do_not_set_the_kill_switch(folder):
     objects = kustomize.build(MANIFESTS / folder)
     assert "drills" not in of_kind("ConfigMap", objects)["tiphys-settings"]["data"]
+
+
+@pytest.mark.parametrize("folder", ["base", "overlays/github", "overlays/production", "overlays/single-node"])
+def test_released_folders_grant_nothing_outside_their_namespace(folder):
+    assert not {item["kind"] for item in kustomize.build(MANIFESTS / folder)} & kustomize.CLUSTER_WIDE

@@ -158,14 +158,14 @@ def test_every_reference_in_the_shared_namespace_names_the_team(ingress: str) ->
     # Skip Sensors, because their label value "github" would be mistaken for an object name. They are tested separately.
     specs = [item.get("spec") for item in objects if item["kind"] != "Sensor"]
     names = {text for text in strings(specs) if re.match(r"tiphys-|runbooks|github|calendar", text)}
-    endings = {"runbooks", "runbooks-eventsource-svc", "github", "calendar", "webhook", "webhook-tls"}
+    endings = {"runbooks", "runbooks-eventsource-svc", "github", "calendar", "webhook", "webhook-alerts", "webhook-tls"}
     endings |= {"alerts", "watch", "runbooks-rejected", "alerts-rejected", "github-rejected"}
     endings |= {"ingress-tls"} if ingress == "ingress-nginx" else set()
     assert names == {f"tiphys-shop-{ending}" for ending in endings}
 
 
 def test_names_of_different_teams_never_collide(moved: list[Object]) -> None:
-    secrets = ("tiphys-webhook", "tiphys-webhook-tls", "tiphys-github", "tiphys-tls")
+    secrets = ("tiphys-webhook", "tiphys-webhook-alerts", "tiphys-webhook-tls", "tiphys-github", "tiphys-tls")
     endings = [(item["kind"], item["metadata"]["name"].removeprefix("tiphys-shop-")) for item in shared(moved)]
     endings += [("Secret", shared_name(name, "shop").removeprefix("tiphys-shop-")) for name in secrets]
     for kind, ending in endings:
