@@ -238,7 +238,9 @@ def _lists(templates: list[dict[str, Any]]) -> str:
             "are dry runs by default": defaults.get("dry-run") == "true",
             "have no dry run": not runbook.dry_run,
             "need approval in production": runbook.approval,
-            "need approval only on a protected cluster": runbook.needs_approval and not runbook.approval,
+            "need approval only on a protected cluster, or for [some events](webhook.md#security)": (
+                runbook.needs_approval and not runbook.approval
+            ),
             "work on a [standby](standby.md)": runbook.on_standby,
             "webhooks and GitHub can start": runbook.webhook is not None,
             "webhooks and GitHub cannot start": runbook.webhook is None,
