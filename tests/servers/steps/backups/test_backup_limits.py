@@ -30,6 +30,7 @@ def test_advised_memory_limit_allows_all_connections(shop, kube, monkeypatch):
         kube.create("pods", object_of("Pod", name, spec={"containers": [main]}))
         for variable in own_pod.VARIABLES.values():
             monkeypatch.setenv(variable, name)
+        monkeypatch.setenv(own_pod.VARIABLES["namespace"], kube.namespace)
         wait_for_a_free_name()
         take_caveats()
         step(backup, shop, "parallel=16", *options)
