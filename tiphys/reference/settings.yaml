@@ -90,7 +90,7 @@
     s3-storage-class: "Storage class, such as STANDARD_IA. Default: the bucket's class."
     s3-checksum: crc32, or none to send Content-MD5 instead.
     s3-timeout-seconds: Inactivity timeout for each request.
-    installation-id: "A fixed [installation ID](shared-bucket.md#installations). Default: a fingerprint of the CA."
+    installation-id: A fixed [installation ID](shared-bucket.md#installations), or its first 12 digits.
     s3-prefix: "Folder for all data in a shared bucket. Default: none."
 
 - heading: "### tiphys-slots"
@@ -200,7 +200,7 @@
     events.enabled: "`true` installs the [webhook](webhook.md), which needs Argo Events."
     events.namespace: The namespace of a [shared bus](webhook.md#a-shared-bus). By default, the chart creates a bus.
     events.existingSecret: Another name for the Secret with the webhook's token.
-    tokenScopes: The [scopes](webhook.md#token-scopes) that have their own token.
+    tokenScopes: The [scopes](webhook.md#token-scopes) that have their own token, or `auto`.
     eventBus.replicas: 1 (the default), 3 or 5. Several replicas prefer different nodes, and get a disruption budget.
     eventBus.persistence: >-
       Each replica's volume, by default `{enabled: true, size: 2Gi}`, with an optional `storageClass`. **Without it,
@@ -345,7 +345,7 @@
     tiphys.dev/undelivered: The label of a ConfigMap that holds a [dead letter](webhook.md#delivery-and-dead-letters).
     tiphys.dev/probe: The label with which the hourly check sends its test event.
     tiphys.dev/check: The label of the pod that `install` and `doctor` start to check the step image.
-    tiphys.dev/token-scopes: An annotation of `tiphys-settings` that records the value `tokenScopes`.
+    tiphys.dev/token-scopes: An annotation of `tiphys-settings` with the scopes that have their own token.
     secrets.tiphys.dev/NAME: An annotation of `tiphys-settings`, with which the chart records a renamed Secret.
 
 - heading: "### In containers"

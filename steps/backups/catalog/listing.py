@@ -22,6 +22,7 @@ from steps.backups.catalog.origin import (
     origin_of,
     read_origin,
 )
+from steps.backups.catalog.shared_ca import likely_own_backups
 from steps.backups.catalog.verifications import VERIFICATIONS, Verification, latest_of, read_verifications
 from steps.backups.documents import InvalidDump, loads
 from steps.backups.dump_format import freshness
@@ -36,10 +37,11 @@ from steps.backups.dump_format.manifest import (
     check_name,
     is_physical_manifest,
 )
+from steps.backups.dump_format.owner import parse_owner
 from steps.backups.dump_format.source import S3Source
 from steps.backups.encryption import HOW_TO_ACCEPT, plain_refusal
 from steps.backups.key_policy import requires_encryption
-from steps.clients.kube.installation import installation_id
+from steps.clients.kube.installation import installation_id, may_be_same
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.inventory import CONCURRENCY, OpenUpload, list_objects, list_uploads, server_time
@@ -123,9 +125,9 @@ def _mark_foreign(backups: list[Backup], installation: str) -> list[Backup]:
         by_cluster.setdefault((backup.namespace, backup.cluster), []).append(backup)
     preferred: set[str] = set()
     for group in by_cluster.values():
-        ours = [backup for backup in group if installation and backup.owner == installation]
+        ours = likely_own_backups(group, installation)
         inside = [backup for backup in group if not backup.unprefixed]
-        if all(backup.owner in ("", installation) for backup in inside):
+        if {backup.owner for backup in inside if backup not in ours} <= {""}:
             ours += inside
         preferred.update(backup.name for backup in ours or inside or group)
     return [backup if backup.name in preferred else replace(backup, foreign=True) for backup in backups]
@@ -272,7 +274,7 @@ def parse_backup(name: str, document: Mapping[str, Any], verification: Verificat
             exclude=tuple(str(item) for item in document.get("exclude") or ()),
             omitted=tuple(str(item) for item in document.get("omitted") or ()),
             gtid_after=str(document.get("gtidAfter") or ""),
-            owner=str(document.get("owner") or ""),
+            owner=parse_owner(document),
             diverged=bool(document.get("diverged")),
             pod=str(document.get("pod") or ""),
             server=str(document.get("server") or ""),
@@ -347,7 +349,7 @@ def _choose_latest(bucket: Bucket, cluster: str, namespace: str, *, physical: bo
     if skipped := [each.name for each in _refused(catalog, cluster, namespace) if each.begin > chosen.begin]:
         log("warning-given", message=f"`latest` skips the newer backup {skipped[0]}, because it is not encrypted.")
     owners_are_known = chosen.owner and catalog.installation
-    if owners_are_known and chosen.owner != catalog.installation:
+    if owners_are_known and not may_be_same(chosen.owner, catalog.installation):
         # This is expected after a reinstallation, but it could also be an unrelated cluster with the same name.
         log("warning-given", message=f"`latest` is a backup of installation {chosen.owner}, as this one has none.")
     return chosen.name

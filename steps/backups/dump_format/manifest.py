@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from steps.backups.documents import InvalidDump, dumps, loads
 from steps.backups.dump_format import freshness
 from steps.backups.dump_format.layout import backup_prefix, chunks_by_base, is_whole
+from steps.backups.dump_format.owner import owner_fields, parse_owner
 from steps.backups.dump_format.source_settings import SourceSettings
 from steps.core.documents import lookup
 from steps.core.errors import Refused
@@ -233,7 +234,7 @@ class Manifest:
                 "namespace": self.namespace,
                 **({"base": self.base.to_json()} if self.base else {}),
                 **({"baseReason": self.base_reason} if self.is_base else {}),
-                **({"owner": self.owner} if self.owner else {}),
+                **owner_fields(self.owner),
                 **({"diverged": True} if self.diverged else {}),
                 "server": self.server,
                 "pod": self.pod,
@@ -312,7 +313,7 @@ class Manifest:
                 cluster_spec=document.get("innodbCluster"),
                 gtid_after=str(document["gtidAfter"]) if is_physical else "",
                 physical=dict(document[PHYSICAL]) if is_physical else None,
-                owner=str(document.get("owner") or ""),
+                owner=parse_owner(document),
                 diverged=bool(document.get("diverged")),
                 json_types=bool(document.get("jsonTypes")),
                 inexact=tuple(str(item) for item in document.get("inexact") or ()),

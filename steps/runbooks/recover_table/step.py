@@ -31,6 +31,7 @@ from steps.backups.loading.tables import ObjectsRejected
 from steps.backups.loading.unlogged import never_alone
 from steps.backups.mirror.location import LocationOptions
 from steps.backups.physical.seeding.baseline import continuing, read_baseline
+from steps.backups.production_rows import unmasked_copy
 from steps.backups.recovery.plain_data import plain_data_warnings
 from steps.backups.recovery.target import RecoveryOptions, find_plan, parse_target
 from steps.backups.restoring.load import RestoreOutputs
@@ -156,7 +157,6 @@ def recover_preflight(options: RecoverPreflightOptions) -> RecoverPreflightOutpu
     if not (patterns := split_patterns(options.tables)):
         raise BadParameters("`tables` is empty. Specify the tables to recover, such as shop.orders.")
     kube = client.connect(options.namespace)
-    approval = Approval.of_preflight(kube, options, Asks.IN_PRODUCTION if options.replace else Asks.IF_PROTECTED)
     resource = kube.cluster(options.cluster)
     require_no_move(resource)
     require_unmasked(resource)
@@ -166,6 +166,9 @@ def recover_preflight(options: RecoverPreflightOptions) -> RecoverPreflightOutpu
     go = not options.dry_run
     risk = Risk.DATA_LOSS if options.replace else Risk.NONE
     with closing(options.location(options.namespace).open(16)) as bucket:
+        hazard = partial(unmasked_copy, kube, bucket, options.backup, options.cluster, options.cluster)
+        asks = Asks.IN_PRODUCTION if options.replace else Asks.IF_PROTECTED
+        approval = Approval.of_preflight(kube, options, asks, hazard)
         try:
             recovery = _find_plan(kube, bucket, options, options.backup, target)
         except UncertainTime as error:

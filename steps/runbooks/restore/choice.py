@@ -3,7 +3,7 @@
 import os
 from collections.abc import Callable, Collection
 from dataclasses import fields
-from functools import cached_property
+from functools import cached_property, partial
 
 from steps.backups.binlogs.recovery_plan import RecoveryPlan, RecoveryTarget
 from steps.backups.catalog.foreign_dumps import is_foreign
@@ -13,6 +13,7 @@ from steps.backups.key_policy import accept_unencrypted
 from steps.backups.masking.plan import MaskedPlan, mask_plan
 from steps.backups.masking.rules import read_rules
 from steps.backups.physical.seeding.choice import check_same_backup
+from steps.backups.production_rows import unmasked_copy
 from steps.backups.recovery.target import NO_REPLAY, find_plan, parse_target
 from steps.backups.restoring.stored_request import Parameters
 from steps.clients.kube.workflows import arguments_of
@@ -69,7 +70,8 @@ class BackupChoice[Options: BackupSelection]:
         if self.resource:
             check_destination(self.kube, self.resource, options)
         self._is_replay_implied = self.options.until != options.until
-        self._approval = Approval.of_change(options)
+        hazard = partial(unmasked_copy, self.kube, self.bucket, options.backup, options.origin, self.cluster)
+        self._approval = Approval.of_change(options, None if options.mask else hazard)
         self.asks = self._approval.is_needed
         self.is_read_only = options.dry_run or self.asks
 

@@ -161,6 +161,7 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
             seconds=600 + self.seconds * len(actions),
             switches=any(action.kind == "move-primary" for action in actions),
             risk=Risk.DOWNTIME if removes_servers or removes_routers else Risk.NONE,
+            deletes_volumes=any(action.kind == "delete-claim" for action in actions),
         )
 
     def apply(self, found: _Found) -> None:

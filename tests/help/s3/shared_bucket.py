@@ -26,12 +26,12 @@ def name_of(days, cluster="demo"):
     return f"{cluster}-{NOW - timedelta(days=days):%Y%m%d-%H%M%S}"
 
 
-def put_backup(bucket, days, namespace="tiphys", content=b"rows", owner=""):
+def put_backup(bucket, days, namespace="tiphys", content=b"rows", owner="", gtids="u:1"):
     name, begin = name_of(days), (NOW - timedelta(days=days)).isoformat(timespec="seconds")
     source = {"cluster": "demo", "namespace": namespace, "server": "s", "pod": "p", "server_version": "9.7.4"}
     source["owner"] = owner
     files = {"data": File(len(content), "0" * 64)}
-    manifest = Manifest(name=name, gtid_executed="u:1", begin=begin, end=begin, tables={}, files=files, **source)
+    manifest = Manifest(name=name, gtid_executed=gtids, begin=begin, end=begin, tables={}, files=files, **source)
     bucket.put(f"backups/{name}/data", content)
     bucket.put(f"backups/{name}/tiphys.json", manifest.dump())
     return name

@@ -14,8 +14,9 @@ BASE = PROJECT / "manifests" / "base"
 
 @functools.cache
 def documents(file: str) -> list[dict[str, Any]]:
-    """Return the objects in a file of the base. A runbook's `roles-NAME.yaml` counts as part of the common files."""
+    """Return the objects in a file of the base. The common files include `roles-NAME.yaml` and the node permissions."""
     own = [item for path in sorted(BASE.glob("roles-*.yaml")) for item in _load(path)]
+    own += _load(BASE.parent / "node-permissions" / "roles.yaml")
     accounts = [item for item in own if item["kind"] == "ServiceAccount"]
     added = {"service-accounts.yaml": accounts, "roles.yaml": [item for item in own if item not in accounts]}
     return _load(BASE / file) + added.get(file, [])
