@@ -1,12 +1,7 @@
 """Gives a move its own account and Secret if the source is an InnoDBCluster in the same namespace."""
 
-import ssl
-from collections.abc import Callable
-from dataclasses import dataclass, field, replace
-
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import SERVER_PORT, query
-from steps.clients.mysql.tls import Peer, Trust
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.handle import ClusterHandle
@@ -21,24 +16,6 @@ from steps.migration.source import MAX_PASSWORD_BYTES, PRIVILEGES, SourceServer
 from steps.migration.source_trust import FINGERPRINT
 
 _GRANTED = (*PRIVILEGES, "XA_RECOVER_ADMIN", "RELOAD", "LOCK TABLES", "ALTER")
-
-
-@dataclass(frozen=True)
-class _Recording(Trust):
-    """Records the peers that another rule accepts."""
-
-    rule: Trust
-    accepted: list[Peer] = field(default_factory=list, compare=False)
-
-    def check(self, peer: Peer) -> None:
-        self.rule.check(peer)
-        self.accepted.append(peer)
-
-    def context(self, is_router: bool) -> ssl.SSLContext:
-        return self.rule.context(is_router)
-
-    def connect[T](self, host: str, port: int, attempt: Callable[[], T]) -> T:
-        return self.rule.connect(host, port, attempt)
 
 
 def login_of(target_uid: str) -> str:
@@ -68,14 +45,12 @@ def _primary_of(kube: Kube, name: str) -> Target:
 
 def create_account(kube: Kube, move: Move, administrator: SourceServer) -> SourceServer:
     """Create or update the move's account and Secret, and return the source with that login."""
-    assert administrator.credentials.trust is not None
-    trust = _Recording(administrator.credentials.trust)
     stored = kube.secret(move.secret) if kube.find("secrets", move.secret) else None
     password = stored["password"] if stored else new_password()[:MAX_PASSWORD_BYTES]
     user = _user_of(move.uid)
-    with replace(administrator, credentials=replace(administrator.credentials, trust=trust)).session() as connection:
+    with administrator.session() as connection:
         values = {"host": administrator.host, "user": user, "password": password}
-        _store_secret(kube, move, values | {FINGERPRINT: trust.accepted[-1].fingerprint}, exists=bool(stored))
+        _store_secret(kube, move, values | {FINGERPRINT: connection.peer.fingerprint}, exists=bool(stored))
         query(connection, "CREATE USER IF NOT EXISTS %s IDENTIFIED BY RANDOM PASSWORD REQUIRE SSL", [user])
         query(connection, "SET PASSWORD FOR %s = %s", [user, password])
         query(connection, f"GRANT {', '.join(_GRANTED)} ON *.* TO %s", [user])

@@ -10,9 +10,9 @@ from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
+from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.resource import Cluster
 from steps.core.polling import poll
-from tiphys.clients.mysql_login import root_login
 from tiphys.clients.user import UserClient
 
 CATCH_UP_SECONDS = 30
@@ -40,7 +40,7 @@ class LiveServer:
         clusters = {name_of(item): item for item in self._api.all("innodbclusters")}
         if self._cluster not in clusters:
             raise NotFound(f"the InnoDBCluster {self._cluster} no longer exists, so its password is unknown")
-        credentials = root_login(self._api, Cluster(clusters[self._cluster]))
+        credentials = root_credentials(self._api, Cluster(clusters[self._cluster]))
         with session(self._host, self._port, credentials, what="the live server") as connection:
             return show_create_table(connection, name)
 

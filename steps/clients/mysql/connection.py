@@ -6,7 +6,8 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
+from weakref import WeakKeyDictionary
 
 lazy import mysql.connector
 
@@ -41,6 +42,7 @@ NO_CLIENT_LIMITS = (
 SERVER_PORT = 3306
 ROUTER_RW_PORT, ROUTER_RO_PORT = 6446, 6447
 """The Router's classic-protocol ports: read-write (to the primary) and read-only (round-robin to the secondaries)."""
+ROUTER_PORTS = (ROUTER_RW_PORT, ROUTER_RO_PORT)
 
 WORKFLOW_ATTRIBUTE = "tiphys_workflow"
 """Connection attribute with the name of a step's workflow. A backup releases its locks for such a connection."""
@@ -64,7 +66,6 @@ _DISK_FULL = frozenset({1021, 1114, 3675})
 
 _EVENTUAL = "SET SESSION group_replication_consistency = 'EVENTUAL'"
 
-_ROUTER_PORTS = (ROUTER_RW_PORT, ROUTER_RO_PORT)
 _CERTIFICATE_SECONDS = 5.0
 
 _DENIED = frozenset({1044, LOGIN_DENIED, 1142, 1227, 1698, 3118})
@@ -72,6 +73,21 @@ _DENIED_DURING_SWITCH = "A Router also denies a correct password while a switch 
 
 NO_QUERY_LOGS = "sql_log_off = ON, min_examined_row_limit = 4294967295"
 """SET SESSION clause. The row limit also overrides `log_queries_not_using_indexes`, unlike `long_query_time`."""
+
+
+class Login(NamedTuple):
+    host: str
+    port: int
+    credentials: Credentials
+
+
+_open_connections: WeakKeyDictionary[Connection, Login] = WeakKeyDictionary()
+
+
+def open_logins() -> list[Login]:
+    """Return one login for each address and account with which this process is connected."""
+    logins = _open_connections.copy().values()
+    return list({(each.host, each.port, each.credentials.user): each for each in logins}.values())
 
 
 def connect(
@@ -106,10 +122,9 @@ def connect(
     timeouts: dict[str, Any] = {}
     if read_timeout is not None:
         timeouts = {"read_timeout": max(1, round(read_timeout)), "write_timeout": max(1, round(read_timeout))}
-    is_router = port in _ROUTER_PORTS
+    is_router = port in ROUTER_PORTS
     open_connection = partial(
         driver.Connection,
-        trust=trust,
         is_router=is_router,
         host=host,
         port=port,
@@ -131,16 +146,16 @@ def connect(
         except BaseException:
             close(connection)
             raise
+    _open_connections[connection] = Login(host, port, credentials)
     return connection
 
 
-def _log_in(attempt: Callable[..., Connection], credentials: Credentials) -> Connection:
-
+def _log_in(attempt: Callable[..., Connection], credentials: Credentials, trust: Trust) -> Connection:
     try:
-        return attempt()
+        return attempt(trust=trust)
     except mysql.connector.Error as error:
         if error.errno == LOGIN_DENIED and credentials.renew and (password := credentials.renew(credentials)):
-            return attempt(password=password)
+            return attempt(trust=trust, password=password)
         raise
 
 
@@ -183,7 +198,7 @@ def session(host: str, port: int, credentials: Credentials, *, what: str = "", *
         yield connection
     except mysql.connector.Error as error:
         translated = translate_error(error, server, credentials.user)
-        if port in _ROUTER_PORTS and error.errno == LOGIN_DENIED:
+        if port in ROUTER_PORTS and error.errno == LOGIN_DENIED:
             translated = StepError(f"{translated} {_DENIED_DURING_SWITCH}")
         raise translated from error
     finally:
@@ -207,6 +222,7 @@ def require_verified_router(address: str, credentials: Credentials) -> None:
 
 def close(connection: Connection) -> None:
     """Close a connection, even if it is already broken."""
+    _open_connections.pop(connection, None)
     try:
         connection.close()
     except mysql.connector.Error, OSError:

@@ -68,6 +68,8 @@ class _RecordReader(NetworkBrokerPlain):
 class _Socket(MySQLTCPSocket):
     """A socket that verifies the peer after the TLS handshake, which precedes the login."""
 
+    peer: Peer
+
     def __init__(self, trust: Trust, is_router: bool, **address: Any) -> None:
         super().__init__(**address)
         self._trust, self._is_router = trust, is_router
@@ -90,17 +92,17 @@ class _Socket(MySQLTCPSocket):
             # The driver reports a rejected certificate as a lost connection. Raise a non-retryable error instead.
             if not isinstance(cause := error.__cause__, ssl.SSLCertVerificationError):
                 raise
-            raise self.rejection(f"has a certificate that cannot be verified ({cause.verify_message})") from error
+            raise self._trust.handshake_error(self.description, cause.verify_message) from error
         assert isinstance(self.sock, ssl.SSLSocket)
         try:
-            peer = Peer.of(self.sock, self.address, self._is_router)
+            self.peer = Peer.of(self.sock, self.address, self._is_router)
         except OSError as error:  # Python skips the handshake if the peer has already reset the connection.
             raise InterfaceError(errno=errorcode.CR_SERVER_LOST_EXTENDED, values=(self.address, str(error))) from error
-        self._trust.check(peer)
+        self._trust.check(self.peer)
 
-    def rejection(self, problem: str) -> Exception:
-        peer = "Router" if self._is_router else "server"
-        return rejection(f"The {peer} at {self.address} {problem}. {self._trust.advice}")
+    @property
+    def description(self) -> str:
+        return f"The {'Router' if self._is_router else 'server'} at {self.address}"
 
     def shutdown(self) -> None:
         """Always close the socket. The driver leaves it open if the peer has reset the connection."""
@@ -181,7 +183,7 @@ class Connection(MySQLConnection):
         _keep_alive(self._socket.sock)
         super()._do_handshake()
         if self._ssl_disabled or not self._client_flags & ClientFlag.SSL:
-            raise self._socket.rejection("offers no TLS")
+            raise rejection(f"{self._socket.description} offers no TLS. {self._trust.advice}")
 
     def _send_cmd(self, command: int, *arguments: Any, **options: Any) -> Any:
         """Send a command unless the step has been replaced, and wait for the start of the response."""
@@ -260,6 +262,11 @@ class Connection(MySQLConnection):
         self.unread_result = False
         if packet[:1] == b"\xff":
             raise get_exception(b"\0\0\0\0" + packet)
+
+    @property
+    def peer(self) -> Peer:
+        assert isinstance(self._socket, _Socket)
+        return self._socket.peer
 
     @property
     def local_address(self) -> str:

@@ -7,7 +7,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Protocol
 
 lazy from mysql.connector import InterfaceError
 
@@ -54,6 +54,13 @@ class Peer:
         return hashlib.sha256(self.chain[0]).hexdigest()
 
 
+class Verified(Protocol):
+    """A connection whose peer was accepted."""
+
+    @property
+    def peer(self) -> Peer: ...
+
+
 class UnknownCertificate(Exception):
     """Ends a connection before the login, and hands the peer's certificate to the code that opened it."""
 
@@ -77,9 +84,13 @@ class Trust(ABC):
         """The next step if a peer offers no TLS, or `context` rejects its certificate."""
         return "Turn on TLS there."
 
-    def connect[T](self, host: str, port: int, attempt: Callable[[], T]) -> T:
-        """Open a connection with `attempt`. An override can learn about an `UnknownCertificate`, and try again."""
-        return attempt()
+    def handshake_error(self, peer: str, reason: str) -> Exception:
+        """Return the error for a certificate that `context` has rejected. `peer` is the subject of a sentence."""
+        return rejection(f"{peer} has a certificate that cannot be verified ({reason}). {self.advice}")
+
+    def connect[T: Verified](self, host: str, port: int, attempt: Callable[[Trust], T]) -> T:
+        """Open a connection with `attempt`, which takes the rule to apply. An override can make several attempts."""
+        return attempt(self)
 
     def reading_ahead(self) -> AbstractContextManager[object]:
         """Return a context in which new certificates are looked up in advance, so that connections do not wait."""

@@ -1,37 +1,73 @@
-"""Checks the certificates in a cluster's Secrets, and that the servers have loaded theirs."""
+"""Checks the certificates in a cluster's Secrets, that the servers have loaded theirs, and that the CA accepts them."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 
 from cryptography import x509
 
 from steps.clients.kube.errors import NotFound
+from steps.clients.mysql.connection import Credentials
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding, first, unknown
 from steps.cluster.health.servers import CERTIFICATE_NOW, CERTIFICATE_SOON, answering
 from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
-from steps.cluster.model.tls import CA_KEYS
+from steps.cluster.model.tls import CA_KEYS, ClusterTrust, authority_of, authority_secret
 from steps.cluster.state.facts.values import Server
 from steps.core.documents import lookup
-from steps.core.errors import StepError
+from steps.core.errors import Refused, StepError
 
 _CHECK = "certificates"
+_REJECTED_IMPACT = "clients that verify the servers cannot connect, and a member that restarts cannot rejoin"
 
 
 def check_certificates(kube: Kube, cluster: Cluster, servers: Sequence[Server]) -> list[Finding]:
     if cluster.spec.get("tlsUseSelfSigned"):
         return []
     try:
+        authority_of(kube, cluster)
         return list(_findings(kube, cluster, servers))
+    except Refused:
+        return [_invalid_authority(cluster)]
     except StepError as error:
         return [unknown(_CHECK, str(error))]
 
 
+def check_rejections(cluster: Cluster, credentials: Credentials, addresses: Mapping[str, str]) -> Iterator[Finding]:
+    """Report the certificates that the CA has rejected when `credentials` were used.
+
+    Args:
+        addresses: Pod IP by pod name.
+    """
+    trust = credentials.trust
+    if not isinstance(trust, ClusterTrust) or trust.authority is None:
+        return
+    ca_secret = trust.authority.secret
+    name = f"*.{trust.authority.service.replace('{domain}', 'DOMAIN')}"
+    reasons = {pod: trust.rejections[address] for pod, address in addresses.items() if address in trust.rejections}
+    for reason in sorted(set(reasons.values())):
+        pods = sorted(pod for pod in reasons if reasons[pod] == reason)
+        seen = f"the CA in Secret {ca_secret} rejects the certificate of {first(pods)} ({reason})"
+        action = (
+            f"store a valid certificate for {name} in Secret {_server_secret(cluster)} and its CA in Secret "
+            f"{ca_secret}, wait a few minutes, then run ALTER INSTANCE RELOAD TLS on each of those members"
+        )
+        yield Finding(_CHECK, CRITICAL, seen, _REJECTED_IMPACT, action)
+
+
+def _invalid_authority(cluster: Cluster) -> Finding:
+    seen = f"Secret {authority_secret(cluster)} has no valid CA certificate"
+    return Finding(_CHECK, CRITICAL, seen, _REJECTED_IMPACT, f"store the CA there in PEM format as {CA_KEYS[0]}")
+
+
+def _server_secret(cluster: Cluster) -> str:
+    return str(cluster.spec.get("tlsSecretName") or f"{cluster.name}-tls")
+
+
 def _findings(kube: Kube, cluster: Cluster, servers: Sequence[Server]) -> Iterator[Finding]:
     """The default names of the Secrets are the operator's (cluster_api.py, 9.3)."""
-    server_secret = cluster.spec.get("tlsSecretName") or f"{cluster.name}-tls"
+    server_secret = _server_secret(cluster)
     router_secret = lookup(cluster.spec, "router", "tlsSecretName") or f"{cluster.name}-router-tls"
-    ca_secret = cluster.spec.get("tlsCASecretName") or f"{cluster.name}-ca"
+    ca_secret = authority_secret(cluster)
     if chain := _read(kube, server_secret, ["tls.crt"]):
         yield from _not_loaded(chain[0], server_secret, servers)
     if cluster.router_count and (routers := _read(kube, router_secret, ["tls.crt"])):

@@ -8,16 +8,12 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.pod_certificates import PodCertificates
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.tls import ClusterTrust, authority_of
-from steps.core.errors import StepError
+from steps.core.errors import Refused, StepError
 from steps.core.own_pod import own_pod
 
 
 def root_credentials(kube: Kube, cluster: Cluster) -> Credentials:
-    """Return the administrator credentials from the Secret that the InnoDBCluster references.
-
-    Raises:
-        Refused: The cluster's CA is invalid.
-    """
+    """Return the administrator credentials from the Secret that the InnoDBCluster references."""
     name = cluster.root_secret
     values = kube.secret(name)
     if not values.get("rootPassword"):
@@ -42,5 +38,9 @@ def credentials_for(kube: Kube, cluster: Cluster, user: str, password: str) -> C
     pod = own_pod()
     is_same_namespace = pod is not None and pod.namespace == kube.namespace
     pods = PodCertificates(kube, cluster.name, Credentials(user, password))
-    trust = ClusterTrust(cluster.name, authority_of(kube, cluster), pods)
+    try:
+        authority = authority_of(kube, cluster)
+    except Refused:  # Kubernetes can still vouch for the servers, and the health check reports the invalid CA.
+        authority = None
+    trust = ClusterTrust(cluster.name, authority, pods)
     return Credentials(user, password, trust, cluster_uid=cluster.uid if is_same_namespace else "")

@@ -2,7 +2,7 @@
 
 A port forward reaches a pod through its kubelet, whichever program has the pod's address. The certificate that it shows
 is therefore the pod's own, even if it is self-signed. A certificate is read once in a process, and stays valid while
-the API server is away.
+the API server is away. One that an earlier step has recorded on a pod is not read again.
 """
 
 import threading
@@ -34,9 +34,12 @@ from steps.clients.mysql.tls import (
     NOT_YET_VERIFIED,
     NotedCertificate,
     Peer,
+    Trust,
     UnknownCertificate,
+    Verified,
     rejection,
 )
+from steps.cluster.model.certificate_records import ServerAddress, is_recorded, note_verified
 from steps.cluster.model.client import CLUSTER_LABEL, Kube
 from steps.core import polling
 from steps.core.errors import StepError
@@ -78,8 +81,8 @@ class _NotVouched(Exception):
     """No pod of the cluster has shown a peer's certificate. The message says why."""
 
 
-class PodCertificates:
-    """The known certificates of one cluster's pods. It is thread-safe.
+class PodCertificates(Trust):
+    """Accepts the certificates of one cluster's pods. It is thread-safe.
 
     Args:
         login: The account with which a lookup logs in to a Router.
@@ -95,7 +98,14 @@ class PodCertificates:
         if peer.fingerprint not in self._known.fingerprints:
             raise UnknownCertificate(peer)
 
-    def connect[T](self, host: str, port: int, attempt: Callable[[], T]) -> T:
+    @property
+    def advice(self) -> str:
+        return f"If that is a pod of {self._cluster}, turn on TLS there. Otherwise another program has the address."
+
+    def server_at(self, address: str) -> ServerAddress:
+        return ServerAddress(self._kube.namespace, self._cluster, address)
+
+    def connect[T: Verified](self, host: str, port: int, attempt: Callable[[Trust], T]) -> T:
         """Open a connection. If its certificate is unknown, look it up and connect again.
 
         The first connection is closed meanwhile, because it may hold the last slot of a full server. A failed lookup is
@@ -107,7 +117,7 @@ class PodCertificates:
         failures = 0
         while True:
             try:
-                connection = attempt()
+                connection = attempt(self)
             except UnknownCertificate as unknown:
                 peer = unknown.peer
             else:
@@ -149,8 +159,12 @@ class PodCertificates:
         with self._known.locks[peer.fingerprint]:
             if peer.fingerprint in self._known.fingerprints:
                 return
+            pods = self._pods()
+            if any(is_recorded(pod, peer.fingerprint) for pod in pods):
+                self._known.fingerprints.add(peer.fingerprint)
+                return
             problems = []
-            for pod in self._candidates(peer, host):
+            for pod in self._candidates(pods, peer, host):
                 try:
                     self._read(pod)
                 except _NotVouched as error:
@@ -161,9 +175,8 @@ class PodCertificates:
             problems[0] if problems else f"no pod of {self._cluster} has it, so another program may have that address"
         )
 
-    def _candidates(self, peer: Peer, host: str) -> list[Object]:
+    def _candidates(self, pods: list[Object], peer: Peer, host: str) -> list[Object]:
         """Return the pods that may have the peer's certificate, beginning with the most likely one."""
-        pods = self._pods()
         at_address = [pod for pod in pods if address_of(pod) == host]
         if at_address and not peer.is_router:
             return at_address
@@ -194,6 +207,7 @@ class PodCertificates:
             else:
                 self._known.fingerprints.add(peer.fingerprint)
                 self._known.pods.add(Meta(pod).uid)
+                note_verified(self.server_at(address_of(pod)), peer.fingerprint, Meta(pod).uid)
                 return
         if is_too_many_connections(problem):
             raise problem

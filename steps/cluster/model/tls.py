@@ -1,22 +1,41 @@
-"""Verifies a cluster's servers with its CA if it has one, and all its other pods with the help of Kubernetes."""
+"""Verifies a cluster's pods. Either proof is enough: a certificate from the cluster's CA, or the word of Kubernetes."""
 
 import re
 import ssl
 from collections.abc import Callable
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, field
+from functools import cache
+
+lazy import mysql.connector
 
 from steps.clients.kube.bodies import decode_secret
-from steps.clients.mysql.tls import AnyCertificate, Peer, Trust, read_authority, rejection, verifying_context
+from steps.clients.mysql.connection import ROUTER_PORTS
+from steps.clients.mysql.tls import (
+    REJECTIONS,
+    Peer,
+    Trust,
+    UnknownCertificate,
+    Verified,
+    read_authority,
+    rejection,
+    verifying_context,
+)
+from steps.cluster.model.certificate_records import note_verified
 from steps.cluster.model.client import Kube
 from steps.cluster.model.pod_certificates import PodCertificates
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused
+from steps.core.log import log
 
 CA_KEYS = ("ca.pem", "ca.crt")
 """Keys of the CA Secret, in the order in which the operator tries them."""
 
 _FQDN_ANNOTATION, _FQDN_TEMPLATE = "mysql.oracle.com/fqdn-template", "{service}.{namespace}.svc.{domain}"
+
+
+class RejectedByAuthority(Exception):
+    """Ends a connection before the login, because the CA does not vouch for the peer. The message is the reason."""
 
 
 @dataclass(frozen=True)
@@ -47,48 +66,66 @@ class Authority(Trust):
         service = r"[a-z0-9.-]+".join(map(re.escape, self.service.split("{domain}")))
         pattern = re.compile(rf"(\*|{re.escape(self.cluster)}-(\d+|\*))\.{service}", re.IGNORECASE)
         if not any(map(pattern.fullmatch, peer.names)):
-            raise rejection(
-                f"The server at {peer.address} has a certificate for {', '.join(peer.names) or 'no host name'}, not "
-                f"for *.{self.service.replace('{domain}', 'DOMAIN')}. {self.advice}"
-            )
+            raise RejectedByAuthority(f"it is for {', '.join(peer.names) or 'no host name'}")
+
+    def handshake_error(self, peer: str, reason: str) -> Exception:
+        return RejectedByAuthority(reason)
 
     @property
     def advice(self) -> str:
-        return f"Check the CA in Secret {self.secret}, and the Secret that spec.tlsSecretName of {self.cluster} names."
+        return f"Check the certificate and the key in the Secret that spec.tlsSecretName of {self.cluster} names."
 
 
 @dataclass(frozen=True)
 class ClusterTrust(Trust):
-    """Accepts a cluster's servers and Routers. The operator does not require a Router's certificate to be the CA's."""
+    """Accepts a cluster's servers and Routers. The operator does not require a Router's certificate to be the CA's.
+
+    Attributes:
+        rejections: The reason why the CA rejects a server's certificate, by the server's address.
+    """
 
     cluster: str
     authority: Authority | None
     pods: PodCertificates = field(compare=False)
-
-    def context(self, is_router: bool) -> ssl.SSLContext:
-        return self.authority.context(is_router) if self.authority and not is_router else super().context(is_router)
+    rejections: dict[str, str] = field(default_factory=dict, compare=False)
 
     def check(self, peer: Peer) -> None:
-        if self.authority and not peer.is_router:
-            self.authority.check(peer)
-        else:
-            self.pods.check(peer)
+        self.pods.check(peer)
 
-    @property
-    def advice(self) -> str:
-        if self.authority:
-            return self.authority.advice
-        return f"If that is a pod of {self.cluster}, turn on TLS there. Otherwise another program has the address."
+    def connect[T: Verified](self, host: str, port: int, attempt: Callable[[Trust], T]) -> T:
+        authority = self.authority
+        if authority is None or port in ROUTER_PORTS:
+            return self.pods.connect(host, port, attempt)
+        try:
+            return self.pods.connect(host, port, lambda _: self._with_either_proof(authority, host, attempt))
+        except mysql.connector.Error as error:
+            if error.errno not in REJECTIONS or host not in self.rejections:
+                raise
+            message = f"{error.msg} The CA in Secret {authority.secret} rejects it too ({self.rejections[host]})."
+            raise rejection(message, error.errno) from None
 
-    def connect[T](self, host: str, port: int, attempt: Callable[[], T]) -> T:
-        return self.pods.connect(host, port, attempt)
+    def _with_either_proof[T: Verified](self, authority: Authority, host: str, attempt: Callable[[Trust], T]) -> T:
+        """Ask the CA first, except for a certificate that it has rejected before. That would be a failed login."""
+        if host in self.rejections:
+            with suppress(UnknownCertificate):
+                return attempt(self.pods)
+        try:
+            connection = attempt(authority)
+        except RejectedByAuthority as error:
+            self.rejections[host] = str(error)
+            _log_once(self.cluster, host, str(error))
+            return attempt(self.pods)
+        self.rejections.pop(host, None)
+        note_verified(self.pods.server_at(host), connection.peer.fingerprint)
+        return connection
 
     def reading_ahead(self) -> AbstractContextManager[object]:
         return self.pods.reading_ahead()
 
-    def through_port_forward(self) -> Trust:
-        """Return the rule for a server that the caller itself reaches through a port forward."""
-        return self.authority or AnyCertificate()
+
+@cache
+def _log_once(cluster: str, address: str, reason: str) -> None:
+    log("certificate-invalid", cluster=cluster, address=address, why=reason)
 
 
 def authority_of(kube: Kube, cluster: Cluster) -> Authority | None:
@@ -99,7 +136,7 @@ def authority_of(kube: Kube, cluster: Cluster) -> Authority | None:
     """
     if cluster.spec.get("tlsUseSelfSigned"):
         return None
-    secret = str(cluster.spec.get("tlsCASecretName") or f"{cluster.name}-ca")
+    secret = authority_secret(cluster)
     # Running servers do not need the Secret, so its deletion must not lock out backups and repairs.
     if (stored := kube.find("secrets", secret)) is None:
         return None
@@ -112,6 +149,10 @@ def authority_of(kube: Kube, cluster: Cluster) -> Authority | None:
             f"{', '.join(sorted(values)) or 'none'}). Store the CA there in PEM format as {' or '.join(CA_KEYS)}."
         ) from error
     return Authority(cluster.name, secret, certificates, service_name(cluster, kube.namespace))
+
+
+def authority_secret(cluster: Cluster) -> str:
+    return str(cluster.spec.get("tlsCASecretName") or f"{cluster.name}-ca")
 
 
 def service_name(cluster: Cluster, namespace: str) -> str:

@@ -121,19 +121,15 @@ class Collector:
             start(f"Secret {name}", partial(self._secret, name), remedy=SECRET_REMEDY)
             for name in self._secret_names(resource)
         ]
-        tls_advice = ""
         if resource is not None and self.credentials is None:
             reading_account = start("Root account", lambda: find_login(kube, resource).credentials)
             self.credentials = reading_account.result()
-            if isinstance(reading_account.error, Refused):  # The cluster's CA is invalid.
-                tls_advice = str(reading_account.error)
-        no_login = "The cluster's CA is invalid." if tls_advice else "No account to log in with."
         addresses = {pod: address for pod, address in server_addresses(servers).items() if address}
         reading_members, reading_error_logs = {}, {}
         for pod in pods:
             source = f"View and GTID set of {pod}"
             if self.credentials is None or pod not in addresses:
-                reason = "The pod is missing or has no address." if self.credentials else no_login
+                reason = "The pod is missing or has no address." if self.credentials else "No account to log in with."
                 gatherer.gaps.append(Gap(source, reason))
                 continue
             server = (pod, addresses[pod], self.credentials)
@@ -147,11 +143,8 @@ class Collector:
             self.secrets.add(self.credentials.password)
         states = {pod: state for pod, each in reading_members.items() if (state := each.result())}
         refusing = [pod for pod, each in reading_members.items() if each.error and is_too_many_connections(each.error)]
-        unverified = [pod for pod in pods if pod in addresses] if tls_advice else []
-        if self.credentials:
-            rejections = Refused | UnverifiedPeer
-            unverified = [pod for pod, each in reading_members.items() if isinstance(each.error, rejections)]
-            tls_advice = REJECTED_ADVICE.format(pods=", ".join(unverified)) if unverified else ""
+        unverified = [pod for pod, each in reading_members.items() if isinstance(each.error, Refused | UnverifiedPeer)]
+        tls_advice = REJECTED_ADVICE.format(pods=", ".join(unverified)) if unverified else ""
         return Evidence(
             cluster=cluster,
             namespace=kube.namespace,

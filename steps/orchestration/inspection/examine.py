@@ -15,7 +15,7 @@ from steps.backups.status.volume import check_backup_volume
 from steps.clients.kube.api import Object
 from steps.cluster.health.accounts import check_accounts
 from steps.cluster.health.application_logins import check_logins
-from steps.cluster.health.certificates import check_certificates
+from steps.cluster.health.certificates import check_certificates, check_rejections
 from steps.cluster.health.declared import judge_declaration, suggest_protection
 from steps.cluster.health.finding import Finding, health, unknown
 from steps.cluster.health.join_guard import check_join_guard
@@ -88,7 +88,8 @@ def inspect_cluster(
     login = find_login(cluster.kube, cluster.read())
     credentials = login.credentials
     snapshot = read_settled_cluster(cluster.with_credentials(credentials), seconds=REGISTRATION_SECONDS)
-    servers = read_servers(server_addresses(snapshot.servers), credentials, timeout)
+    addresses = server_addresses(snapshot.servers)
+    servers = read_servers(addresses, credentials, timeout)
     if not role_of(snapshot.cluster).is_primary:
         servers = [replace(each, recovery_channel=False) for each in servers]  # That channel is the follower's.
     config, config_error = read_config(cluster)
@@ -130,7 +131,10 @@ def inspect_cluster(
         ],
         move=check_move(snapshot, credentials, timeout),
         join_guard=check_join_guard(resource, snapshot.topology, credentials, timeout),
-        certificates=check_certificates(cluster.kube, resource, servers),
+        certificates=[
+            *check_rejections(resource, credentials, addresses),
+            *check_certificates(cluster.kube, resource, servers),
+        ],
         keys=list(check_keys(resource, backups)),
         mirrors=check_mirrors(resource, backups),
         standby=judge_role(resource, time.time()),

@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, close, query, session
 from steps.clients.mysql.tls import AnyCertificate
-from steps.cluster.model import credentials, pod_certificates
+from steps.cluster.model import certificate_records, credentials, pod_certificates
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.resource import Cluster
@@ -20,6 +20,8 @@ from tests.help.certificates import PEM, certificate
 from tests.help.cluster.group_cluster import make_pod
 from tests.help.local.apiserver import object_of
 from tests.help.mysql.group import ROOT, Server
+from tiphys.local.api.errors import ApiError
+from tiphys.local.apiserver import server as api_server
 
 SERVICE = "demo-instances.tiphys.svc.cluster.local"
 Present = Callable[[dict[str, str] | None], None]
@@ -49,6 +51,16 @@ def write_files(folder: Path, keys: dict[str, str] | None) -> list[Path]:
 def forget_certificates() -> None:
     """Make this process as ignorant as a new step."""
     pod_certificates._knowledge_of.cache_clear()
+    certificate_records._verified.clear()
+
+
+def fail_forwards(monkeypatch: pytest.MonkeyPatch, status: int = 500) -> None:
+    """Make the API server in this process fail all port forwards."""
+
+    async def fail(*_: Any) -> None:
+        raise ApiError(status, "Failure", "the kubelet is away")
+
+    monkeypatch.setattr(api_server, "handle_port_forward", fail)
 
 
 @pytest.fixture

@@ -1,6 +1,7 @@
 """Tests of a cluster with a CA, against a real server that presents different certificates."""
 
-from collections.abc import Callable
+import re
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any
@@ -9,10 +10,11 @@ from unittest.mock import Mock
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
-from mysql.connector import InterfaceError
 
 from steps.clients.mysql.connection import Credentials
-from steps.clients.mysql.tls import Peer
+from steps.clients.mysql.tls import Peer, UnverifiedPeer
+from steps.cluster.health.certificates import check_certificates, check_rejections
+from steps.cluster.health.finding import CRITICAL
 from steps.cluster.model import tls
 from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
@@ -21,7 +23,7 @@ from steps.cluster.state.topology import read_topology
 from steps.core.errors import Refused
 from tests.help.local.apiserver import object_of
 from tests.help.mysql.group import ROOT, Server
-from tests.help.mysql.tls import SERVICE, Present, cipher, credentials_for, issued
+from tests.help.mysql.tls import SERVICE, Present, cipher, credentials_for, fail_forwards, issued
 from tests.help.mysql.tls import present as present  # Imported as a pytest fixture.
 
 
@@ -43,38 +45,77 @@ def test_certificate_of_the_default_ca_secret_is_accepted(server: Server, kube: 
     assert read_topology(ClusterHandle(kube, "demo")).is_whole
 
 
-@pytest.mark.parametrize(
-    ("keys", "message"),
+REJECTED = pytest.mark.parametrize(
+    ("keys", "reason"),
     [
-        (lambda: issued(subject="other"), r"cannot be verified \(self.signed.* in .*Secret demo-ca"),
-        (self_signed, r"cannot be verified \(self.signed certificate\)"),
-        (lambda: None, "offers no TLS"),
+        (lambda: issued(subject="old", days=-1), "certificate has expired"),
+        (lambda: issued(subject="other"), "self.signed certificate in certificate chain"),
+        (self_signed, "self.signed certificate"),
+        (lambda: issued("db.example.com"), r"it is for db\.example\.com"),
     ],
-    ids=["another CA", "self-signed", "no TLS"],
+    ids=["expired", "another CA", "self-signed", "another name"],
 )
-def test_unverified_server_is_rejected_before_the_login(
-    server: Server, kube: Kube, present: Present, keys: Callable[[], dict[str, str] | None], message: str
+
+
+@pytest.fixture
+def login(kube: Kube, present: Present) -> Iterator[Callable[[], Credentials]]:
+    """A function that returns the login of a cluster whose CA has issued the expired and the misnamed certificate."""
+    bundle = f"# Fő CA\n{issued(subject='old', days=-1)['ca.pem']}{issued('db.example.com')['ca.pem']}"
+    kube.create("secrets", object_of("Secret", "company-ca", stringData={"ca.crt": bundle}))
+    yield lambda: credentials_for(kube, tlsCASecretName="company-ca")
+    kube.delete("secrets", "company-ca")
+
+
+@REJECTED
+@pytest.mark.quick_cases("expired")
+def test_kubernetes_vouches_for_a_certificate_that_the_ca_rejects(
+    server: Server, kube: Kube, present: Present, login: Callable[[], Credentials], keys: Callable, reason: str
 ) -> None:
     present(keys())
+    credentials = login()
+    assert read_topology(ClusterHandle(kube, "demo", credentials)).is_whole
+    [finding] = check_rejections(kube.cluster("demo"), credentials, {"demo-0": server.address})
+    assert finding.severity == CRITICAL and re.search(rf"rejects the certificate of demo-0 \({reason}\)", finding.seen)
+
+
+@REJECTED
+def test_server_without_either_proof_is_rejected_before_the_login(
+    server: Server,
+    present: Present,
+    login: Callable[[], Credentials],
+    keys: Callable,
+    reason: str,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    present(keys())
+    fail_forwards(monkeypatch)
     # The password is wrong, so the error would be "access denied" if a login were attempted.
-    with pytest.raises(Refused, match=message):
-        cipher(server, replace(credentials_for(kube), password="wrong"))
-    with pytest.raises(Refused, match=f"Did not log in to demo-0: .*{message}"):
-        read_topology(ClusterHandle(kube, "demo"))
+    with pytest.raises(UnverifiedPeer, match=rf"kubelet is away.*company-ca rejects it too \({reason}\)"):
+        cipher(server, replace(login(), password="wrong"))
 
 
-def test_self_signed_server_without_tls_is_rejected(server: Server, kube: Kube, present: Present) -> None:
+@pytest.mark.variation
+def test_rejected_certificate_costs_no_further_failed_logins_and_its_renewal_needs_no_kubelet(
+    server: Server, kube: Kube, present: Present, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    present(issued(subject="other"))
+    credentials = credentials_for(kube)
+    assert cipher(server, credentials)
+    with monkeypatch.context() as patch:
+        patch.setattr(tls.Authority, "context", lambda *_: pytest.fail("the CA was asked again"))
+        assert cipher(server, credentials)
+    fail_forwards(monkeypatch)
+    present(issued())
+    assert cipher(server, credentials)
+    assert not list(check_rejections(kube.cluster("demo"), credentials, {"demo-0": server.address}))
+
+
+@pytest.mark.parametrize("is_self_signed", [True, False])
+def test_server_without_tls_is_rejected(server: Server, kube: Kube, present: Present, is_self_signed: bool) -> None:
     present(None)
-    with pytest.raises(Refused, match="offers no TLS"):
-        cipher(server, credentials_for(kube, tlsUseSelfSigned=True))
-
-
-def test_certificate_with_another_name_is_rejected(server: Server, kube: Kube, present: Present) -> None:
-    keys = issued("db.example.com")
-    present(keys)
-    kube.create("secrets", object_of("Secret", "company-ca", stringData={"ca.crt": f"# Fő CA\n{keys['ca.pem']}"}))
-    with pytest.raises(Refused, match=r"certificate for db\.example\.com, not for \*\.demo-instances\.tiphys\.svc"):
-        cipher(server, credentials_for(kube, tlsCASecretName="company-ca"))
+    credentials = replace(credentials_for(kube, tlsUseSelfSigned=is_self_signed), password="wrong")
+    with pytest.raises(Refused, match="Did not log in to demo-0: .*offers no TLS"):
+        read_topology(ClusterHandle(kube, "demo", credentials))
 
 
 def test_credentials_without_a_trust_log_in_nowhere(server: Server) -> None:
@@ -83,12 +124,14 @@ def test_credentials_without_a_trust_log_in_nowhere(server: Server) -> None:
 
 
 @pytest.mark.usefixtures("present")
-def test_invalid_ca_is_refused_and_a_deleted_one_locks_nobody_out(server: Server, kube: Kube) -> None:
+def test_invalid_ca_or_a_deleted_one_locks_nobody_out(server: Server, kube: Kube) -> None:
     kube.create("secrets", object_of("Secret", "garbled", stringData={"ca.pem": "text"}))
     kube.create("secrets", object_of("Secret", "empty", stringData={"ca.pem": ""}))
     for secret in ("demo-secret", "garbled", "empty"):
-        with pytest.raises(Refused, match=f"Secret {secret} must contain the CA of demo, but has no valid"):
-            credentials_for(kube, tlsCASecretName=secret)
+        assert cipher(server, credentials_for(kube, tlsCASecretName=secret))
+        cluster = Cluster({"metadata": {"name": "demo"}, "spec": {"tlsCASecretName": secret}})
+        [finding] = check_certificates(kube, cluster, [])
+        assert (finding.severity, finding.seen) == (CRITICAL, f"Secret {secret} has no valid CA certificate")
     assert cipher(server, credentials_for(kube, tlsCASecretName="gone"))
 
 
@@ -111,7 +154,7 @@ def test_host_name_must_be_that_of_a_server_pod(name: str, template: str | None,
     def accepts(**details: Any) -> bool:
         sock = Mock(getpeercert=lambda binary_form=False: b"" if binary_form else details)
         sock.get_unverified_chain.return_value = []
-        with suppress(InterfaceError):
+        with suppress(tls.RejectedByAuthority):
             authority.check(Peer.of(sock, "address", is_router=False))
             return True
         return False

@@ -8,38 +8,44 @@ from typing import Any
 import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, session
+from steps.clients.mysql.tls import UnverifiedPeer
 from steps.cluster.model.client import Kube
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.state.operator.accounts import account_for
-from steps.core.errors import Refused, StepError
+from steps.core.errors import StepError
 from steps.runbooks.archive_binlogs.step import create_account
 from steps.runbooks.check_all_clusters.step import check_all_clusters
 from steps.runbooks.incident_report.step import incident_report
 from tests.help.mysql.group import Server
-from tests.help.mysql.tls import Present, cipher, credentials_for, issued
+from tests.help.mysql.tls import Present, cipher, credentials_for, fail_forwards, issued
 from tests.help.mysql.tls import present as present  # Imported as a pytest fixture.
 
 pytestmark = pytest.mark.usefixtures("present")
 
 
-def test_archiver_account_verifies_the_server(server: Server, kube: Kube, present: Present) -> None:
+def test_archiver_account_verifies_the_server(
+    server: Server, kube: Kube, present: Present, monkeypatch: pytest.MonkeyPatch
+) -> None:
     present(issued())
     account = account_for(credentials_for(kube), "uid")
     with session(server.address, SERVER_PORT, credentials_for(kube)) as connection:
         create_account(connection, account)
     assert cipher(server, account)
     present(issued(subject="other"))
-    with pytest.raises(Refused, match="cannot be verified"):
+    assert cipher(server, account)
+    present(issued(subject="third"))
+    fail_forwards(monkeypatch)
+    with pytest.raises(UnverifiedPeer):
         cipher(server, account)
 
 
-def test_unverifiable_cluster_does_not_stop_the_check_of_the_others(
+def test_cluster_without_a_login_does_not_stop_the_check_of_the_others(
     kube: Kube, present: Present, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
     present(issued())
     cluster = new_cluster("a-first", ClusterRequest(1, 0))
-    cluster["spec"] |= {"secretName": "demo-secret", "tlsUseSelfSigned": False, "tlsCASecretName": "demo-secret"}
+    cluster["spec"] |= {"secretName": "demo-ca"}
     kube.create("innodbclusters", cluster)
     with pytest.raises(StepError):
         check_all_clusters.function("tiphys")
@@ -69,38 +75,31 @@ def incident(kube: Kube, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cal
 
 
 @pytest.mark.variation
-def test_incident_report_queries_a_verified_server(present: Present, incident: Callable[[], dict[str, Any]]) -> None:
-    present(issued())
+@pytest.mark.parametrize("issuer", ["demo", "other"])
+def test_incident_report_queries_a_verified_server(
+    present: Present, incident: Callable[[], dict[str, Any]], issuer: str
+) -> None:
+    present(issued() if issuer == "demo" else issued(subject=issuer))
     report = incident()
     assert (report["primary"], report["online"]) == ("demo-0", 1) and "not verified" not in json.dumps(report)
 
 
 @pytest.mark.variation
-@pytest.mark.parametrize(
-    ("spec", "advice"),
-    [
-        ({}, "The certificate of demo-0 could not be verified"),
-        ({"tlsCASecretName": "demo-secret"}, "Secret demo-secret must contain the CA of demo"),
-    ],
-    ids=["another CA", "invalid CA"],
-)
 def test_incident_report_says_that_verification_prevented_its_queries(
-    kube: Kube,
     present: Present,
     incident: Callable[[], dict[str, Any]],
     capsys: pytest.CaptureFixture[str],
-    spec: dict[str, Any],
-    advice: str,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     present(issued(subject="other"))
-    kube.patch("innodbclusters", "demo", {"spec": spec})
-    try:
-        report = incident()
-    finally:
-        kube.patch("innodbclusters", "demo", {"spec": dict.fromkeys(spec)})
+    fail_forwards(monkeypatch)
+    report = incident()
     assert report["cause"] == "unknown" and "did not report ONLINE" not in report["summary"]
     assert "verification of certificates" in report["summary"] and "state of the group is unknown" in report["summary"]
-    assert advice in report["advice"] and "once the servers respond" not in report["advice"]
+    assert (
+        "The certificate of demo-0 could not be verified" in report["advice"]
+        and "once the servers respond" not in report["advice"]
+    )
     assert [member["state"] for member in report["members"]] == ["not verified"]
     assert "root account could not be read" not in json.dumps(report)
     assert "election-awaited" not in capsys.readouterr().err

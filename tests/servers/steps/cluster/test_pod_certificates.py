@@ -24,11 +24,9 @@ from tests.help.cluster.group_cluster import make_pod
 from tests.help.local.platform import own_subnet
 from tests.help.mysql.group import ROOT
 from tests.help.mysql.real_router import real_router
-from tests.help.mysql.tls import cipher, credentials_for, forget_certificates, issued, write_files
+from tests.help.mysql.tls import cipher, credentials_for, fail_forwards, forget_certificates, issued, write_files
 from tests.help.mysql.tls import present as present  # Imported as a pytest fixture.
 from tests.help.waiting import eventually
-from tiphys.local.api.errors import ApiError
-from tiphys.local.apiserver import server as api_server
 
 pytestmark = pytest.mark.usefixtures("present")
 OTHER = f"{own_subnet(86)}.22"
@@ -50,13 +48,6 @@ def forwards(monkeypatch):
 
     monkeypatch.setattr(Kube, "open_port_forward", record)
     return opened
-
-
-def fail_forwards(monkeypatch, status, reason):
-    async def fail(*_):
-        raise ApiError(status, "Failure", reason)
-
-    monkeypatch.setattr(api_server, "handle_port_forward", fail)
 
 
 @contextmanager
@@ -102,14 +93,17 @@ def through_router(credentials):
         return query(connection, "SELECT 1") == [(1,)]
 
 
-def test_other_program_at_a_pods_address_gets_no_login(kube, root, tmp_path, monkeypatch):
+@pytest.mark.parametrize("is_self_signed", [True, False])
+def test_other_program_at_a_pods_address_gets_no_login(kube, tmp_path, monkeypatch, is_self_signed):
+    root = credentials_for(kube, tlsUseSelfSigned=is_self_signed)
     # The local API server forwards to a pod's address, but a kubelet reaches the real pod.
     original = Kube.open_port_forward
     monkeypatch.setattr(Kube, "open_port_forward", lambda kube, _, port: original(kube, "demo-0", port))
     with pod(kube, "demo-1", OTHER, "mysqld"), other_program(tmp_path) as received:
         topology = read_topology(ClusterHandle(kube, "demo", root))
-        eventually(lambda: len(received) == 2)
-        assert received == [b"", b""]
+        handshakes = 2 if is_self_signed else 5
+        eventually(lambda: len(received) == handshakes)
+        assert not any(received)
     [finding] = _judge_unverified(topology)
     assert topology.primary_pod == "demo-0" and "demo-1: " in finding.seen
     assert "no pod of demo has it, so another program may have that address" in finding.seen
@@ -144,7 +138,7 @@ def test_new_certificate_of_a_pod_is_accepted(server, root, present, forwards):
     ],
 )
 def test_unreadable_certificate_is_reported_with_its_cause(kube, root, monkeypatch, status, error, message):
-    fail_forwards(monkeypatch, status, "the kubelet is away")
+    fail_forwards(monkeypatch, status)
     with pytest.raises(error, match=f"Did not log in to demo-0: .*{message}"):
         read_topology(ClusterHandle(kube, "demo", root))
 
@@ -153,7 +147,7 @@ def test_rejected_address_is_paused_so_that_the_server_does_not_block_the_host(
     server, root, forwards, fast_clock, monkeypatch
 ):
     with monkeypatch.context() as patch:
-        fail_forwards(patch, 500, "the kubelet is away")
+        fail_forwards(patch)
         for _ in range(1000):
             with pytest.raises(UnverifiedPeer):
                 cipher(server, root)

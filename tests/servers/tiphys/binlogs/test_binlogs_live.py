@@ -185,10 +185,10 @@ def test_refused_port_forward_names_the_permission(monkeypatch):
 
 
 @pytest.mark.variation
-def test_certificate_is_verified_with_the_clusters_ca(kube):
+def test_port_forward_needs_no_certificate_from_the_clusters_ca(kube):
     kube.create("secrets", secret("demo-ca", **{"ca.pem": issued()["ca.pem"]}))
     try:
-        assert "Check the CA in Secret demo-ca" in run(DEMO, "binlogs list", code=1)
+        run(DEMO, "binlogs list")
     finally:
         kube.delete("secrets", "demo-ca")
 
