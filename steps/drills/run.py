@@ -206,7 +206,7 @@ class Drill:
             stop_reason=lambda: self._measurement.end_reason,
             on_start=start_timeline,
         )
-        return replace(self._context, switch_rules=rules)
+        return replace(self._context, switch_rules=rules, hold_seconds=self._parameters.hold_seconds)
 
     def _add_backlogs(self) -> None:
         """Add the backlog of each recovering member to the reason for a timeout."""

@@ -1,7 +1,7 @@
 """The thread with which a step verifies that its pod still exists, and reports that it is still working."""
 
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import cached_property, partial
 from http import HTTPStatus
@@ -24,9 +24,9 @@ REPORT_SECONDS = 600.0
 
 
 @contextmanager
-def heartbeat(pod: OwnPod) -> Iterator[None]:
-    """Run the thread, and fence the clients, until the block ends."""
-    fence = Fence(_PodReader(pod).look)
+def heartbeat(pod: OwnPod, release: Callable[[], None] | None = None) -> Iterator[None]:
+    """Run the thread, and fence the clients, until the block ends. See `Fence` for `release`."""
+    fence = Fence(_PodReader(pod).look, release=release)
     with in_background(partial(_beat, fence)), fenced(fence):
         yield
 

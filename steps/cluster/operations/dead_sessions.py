@@ -42,9 +42,7 @@ _PODS = f"""
 SELECT processlist_id, attr_value FROM performance_schema.session_connect_attrs WHERE attr_name = '{POD_ATTRIBUTE}'
 """
 _CONNECTED = "SELECT processlist_id FROM performance_schema.threads WHERE processlist_id IN ({ids})"
-_MUST_FINISH = (
-    " AND processlist_info RLIKE '^(CLONE INSTANCE|(START|STOP) GROUP_REP|(SELECT|SET GLOBAL) group_replication_)'"
-)
+MUST_FINISH = "^(CLONE INSTANCE|(START|STOP) GROUP_REP|(SELECT|SET GLOBAL) group_replication_)"
 """These statements need no client, and a retry waits for them. An interrupted clone leaves a server without data."""
 
 
@@ -91,7 +89,9 @@ def end_on_server(kube: Kube, server: str, address: tuple[str, int], login: Cred
     ):
         query(connection, f"SET SESSION {NO_CLIENT_LIMITS}")
         for dead in _without_pod(kube, _step_sessions(connection, cluster_uid)):
-            must_finish = query(connection, _CONNECTED.format(ids=dead.id) + _MUST_FINISH)
+            must_finish = query(
+                connection, f"{_CONNECTED.format(ids=dead.id)} AND processlist_info RLIKE '{MUST_FINISH}'"
+            )
             if not must_finish and kill_if_connected(connection, dead.id):
                 log("dead-session-ended", server=server, session=dead.id, run=dead.run, pod_uid=dead.pod_uid)
                 ended.append(str(dead.id))

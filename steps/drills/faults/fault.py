@@ -28,11 +28,13 @@ class FaultContext:
 
     Attributes:
         run: Name of the drill's workflow.
+        hold_seconds: Time after which the drill stops a fault that has a duration.
     """
 
     cluster: ClusterHandle
     run: str = ""
     switch_rules: SwitchRules = SwitchRules()
+    hold_seconds: float = 30.0
 
     def administrator_refusals(self) -> list[str]:
         """Return a refusal if a client could lose writes when the primary's pod is deleted."""

@@ -6,6 +6,7 @@ operator (9.1.0-2.2.2, cluster_objects.py) restarts an unresponsive server after
 duration of this fault.
 """
 
+import math
 import shlex
 from typing import Any
 
@@ -30,6 +31,7 @@ _SIGNAL = (
     + """look %(pid)d 2>/dev/null && [ "$started" = %(started)d ] || { echo gone; exit 0; }
 before=$state
 kill -%(signal)s %(pid)d || exit 1
+%(then)s
 for turn in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20; do
   look %(pid)d 2>/dev/null && [ "$started" = %(started)d ] || { echo gone; exit 0; }
   [ "$state" %(until)s T ] && break
@@ -44,8 +46,22 @@ _STATE = (
 echo "$state"
 """
 )
+_TIMER = """(
+trap '' HUP
+left=%(seconds)d
+while sleep 1 && look %(pid)d && [ "$started" = %(started)d ] && [ "$state" = T ]; do
+  left=$((left - 1))
+  [ "$left" -gt 0 ] || kill -CONT %(pid)d
+done
+) </dev/null >/dev/null 2>&1 &"""
+"""Resumes the process from inside its container, because the drill can do that only through the API server.
+
+It ends once the process runs again, so that it cannot shorten the freeze of a later drill.
+"""
 _EXEC_TIMEOUT = 15.0
 """Timeout for a command in the container."""
+TIMER_MARGIN_SECONDS = 10
+"""Time after `hold-seconds` in which the drill can resume mysqld itself, and so knows when the fault has ended."""
 
 
 class Freeze(Fault):
@@ -86,7 +102,9 @@ class Freeze(Fault):
     def inject(self, context: FaultContext, target: FaultTarget) -> str | None:
         """Suspend mysqld and verify that it is stopped."""
         assert target.process is not None
-        state = _signal(context, target.pod, target.process, "STOP")
+        timer_seconds = math.ceil(context.hold_seconds) + TIMER_MARGIN_SECONDS
+        timer = _TIMER % {"pid": target.process.pid, "started": target.process.started, "seconds": timer_seconds}
+        state = _run(context, target.pod, _signal_script(target.process, "STOP", then=timer)).split()
         if state[-1] != STOPPED:
             raise StepError(f"mysqld in {target.pod} did not stop: its state is {state[-1]}, expected {STOPPED}")
         return f"process {target.process.pid} (mysqld) of {target.pod} is in state {STOPPED} (stopped)"
@@ -138,7 +156,7 @@ def _resume(context: FaultContext, pod: str, uid: str, container: str, process: 
     """
     if not _is_same_container(context, pod, uid, container):
         return []
-    state = _signal(context, pod, process, "CONT")
+    state = _run(context, pod, _signal_script(process, "CONT")).split()
     if state[-1] == STOPPED:
         raise StepError(f"mysqld (process {process.pid}) in {pod} is still stopped after SIGCONT; delete the pod")
     return [f"mysqld (process {process.pid}) in {pod} was resumed"] if state[0] == STOPPED else []
@@ -151,11 +169,10 @@ def _is_same_container(context: FaultContext, pod: str, uid: str, container: str
     return current is not None and current.uid == uid and current.container == container
 
 
-def _signal(context: FaultContext, pod: str, process: ServerProcess, signal: str) -> list[str]:
-    """Send STOP or CONT to a process and return its state before and after, or `gone` if it has exited."""
+def _signal_script(process: ServerProcess, signal: str, then: str = "") -> str:
+    """Return a script that sends STOP or CONT, and prints the state before and after, or `gone` if there is none."""
     until = "=" if signal == "STOP" else "!="
-    script = _SIGNAL % {"pid": process.pid, "started": process.started, "signal": signal, "until": until}
-    return _run(context, pod, script).split()
+    return _SIGNAL % {"pid": process.pid, "started": process.started, "signal": signal, "until": until, "then": then}
 
 
 def _run(context: FaultContext, pod: str, script: str) -> str:

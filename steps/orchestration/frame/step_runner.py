@@ -1,6 +1,5 @@
 """Runs the command of any step: its guards, its function, and then its outputs and advice."""
 
-import contextlib
 import dataclasses
 import os
 import sys
@@ -8,8 +7,8 @@ import time
 import traceback
 from typing import Any
 
-from steps.clients.kube.heartbeat import heartbeat
 from steps.cluster.locks.queue import wait_for_rollback
+from steps.cluster.model.certificate_records import record_certificates
 from steps.cluster.model.policy.protection import stops_for_approval
 from steps.cluster.model.standby_role import refuse_standby
 from steps.cluster.operations.dead_sessions import prepare_successor
@@ -26,13 +25,21 @@ from steps.core.runbook import declarations
 from steps.core.step_result import RUNBOOK, correction, exit_with_error, one_line, record_reason, summarize_run
 from steps.core.terminal import escape_controls
 from steps.orchestration.diagnosis.follow_up import follow_up
+from steps.orchestration.frame.fencing import fencing
 
 
 def run_step(command: StepCommand, values: dict[str, Any]) -> None:
     """Run a step with the values of its options. If it fails, exit with the error's code."""
     pod = own_pod()
-    with heartbeat(pod) if pod else contextlib.nullcontext():
+    if pod is None:
         _run(command, values)
+        return
+    try:
+        with fencing(command, values, pod):
+            _run(command, values)
+    finally:
+        if not values.get("dry_run"):
+            record_certificates(pod.namespace)
 
 
 def _run(command: StepCommand, values: dict[str, Any]) -> None:

@@ -12,6 +12,7 @@ from steps.clients.kube.api import ExecResult, Object
 from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import StepError
+from steps.drills.faults import freeze
 from steps.drills.faults.evidence import Evidence, ServerProcess
 from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.freeze import _IDENTIFY, Freeze, _run
@@ -82,6 +83,15 @@ def test_freeze_stops_the_process_and_undo_is_idempotent(context: FaultContext, 
     assert FREEZE.undo(context, saved_state) == []
     FREEZE.inject(context, frozen)
     FREEZE.stop(context, frozen)
+    eventually(lambda: state(process) == "S")
+
+
+@pytest.mark.variation
+def test_freeze_ends_without_the_api_server(
+    context: FaultContext, process: ServerProcess, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(freeze, "TIMER_MARGIN_SECONDS", 0)
+    FREEZE.inject(replace(context, hold_seconds=3), target(process))
     eventually(lambda: state(process) == "S")
 
 
