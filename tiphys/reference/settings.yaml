@@ -302,6 +302,7 @@
     tiphys.dev/restored-by: An annotation with the run that finished restoring that physical backup.
     tiphys.dev/recovery-channel-removed: >-
       A pod annotation that makes the operator retry a server which it refused during a point-in-time recovery.
+    tiphys.dev/certificate: A pod annotation with the pod's UID and the fingerprint of its [verified certificate](tls.md).
     tiphys.dev/rejoin-failed: A pod annotation for a server that `repair-cluster` could not rejoin.
     tiphys.dev/comparison-progress: An annotation with the progress of `compare-members`, from which a retry continues.
     tiphys.dev/different-rows: An annotation with the servers in which `compare-members` found different rows.

@@ -351,6 +351,8 @@ ACCOUNTS_BY_MODULE["cluster/model/pod_certificates.py"] = [
     for name in (item["metadata"]["name"] for item in documents("service-accounts.yaml"))
     if may(name, "GET", "/api/v1/namespaces/x/secrets/x")
 ]
+# The other accounts have no right to patch pods, and leave the record to these.
+ACCOUNTS_BY_MODULE["cluster/model/certificate_records.py"] = [RUNBOOKS, "tiphys-repairs", CONFIG, UPGRADES]
 FIXED = {
     "cluster": [("GET", "innodbclusters", "x"), ("GET", "innodbclusters", "")],
     "find_cluster": [("GET", "innodbclusters", "x")],

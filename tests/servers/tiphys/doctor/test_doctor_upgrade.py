@@ -121,14 +121,8 @@ def test_move_needs_a_ca_or_a_fingerprint(team):
     assert steps(team) == []
 
 
-def test_server_that_cannot_be_verified_stops_the_upgrade(present, team):
-    def store_ca(keys):
-        patch(team, named("v1", "Secret", "demo-ca"), {"stringData": {"ca.pem": keys["ca.pem"]}})
-
-    present(keys := issued(subject="other"))
-    (other_ca,) = steps(team)
-    assert other_ca.blocks and "demo-0" in other_ca.text
-    store_ca(keys)
+def test_only_a_server_without_tls_stops_the_upgrade(present, team):
+    present(issued(subject="other", days=-1))
     assert steps(team) == []
     present(None)
     output = tiphys("install --no-wait --force-conflicts", code=1)
