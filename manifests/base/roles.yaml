@@ -87,7 +87,7 @@ rules:
     resources: ["events"]
     verbs: ["list"]
   # scale-cluster can delete the volumes of removed servers on request. deploy-cluster and reap remove the record of a
-  # stopped deletion from a claim that is used again.
+  # stopped deletion from a claim that is used again, and mark the claims of a masked cluster.
   - apiGroups: [""]
     resources: ["persistentvolumeclaims"]
     verbs: ["list", "patch", "delete"]

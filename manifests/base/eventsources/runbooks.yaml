@@ -38,7 +38,7 @@ spec:
       metadata:
         may-be-ignored: "true"
       authSecret:
-        name: tiphys-webhook
+        name: tiphys-webhook-alerts
         key: token
       endpoint: /alertmanager
       maxPayloadSize: 2097152

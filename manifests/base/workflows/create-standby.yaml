@@ -2738,7 +2738,7 @@ spec:
           - name: approve
             default: "NO"
             description: |-
-              Run create-standby on this protected cluster, with the parameters of this run?
+              Run create-standby on this cluster, with the parameters of this run?
 
               {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:

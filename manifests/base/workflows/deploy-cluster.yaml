@@ -597,7 +597,7 @@ spec:
           - name: approve
             default: "NO"
             description: |-
-              Run deploy-cluster on this protected cluster, with the parameters of this run?
+              Run deploy-cluster on this cluster, with the parameters of this run?
 
               {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:

@@ -349,7 +349,7 @@ spec:
           - name: approve
             default: "NO"
             description: |-
-              Run load-sample-data on this protected cluster, with the parameters of this run?
+              Run load-sample-data on this cluster, with the parameters of this run?
 
               {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:

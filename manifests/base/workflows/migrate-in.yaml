@@ -515,7 +515,7 @@ spec:
           - name: approve
             default: "NO"
             description: |-
-              Run migrate-in on this protected cluster, with the parameters of this run?
+              Run migrate-in on this cluster, with the parameters of this run?
 
               {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:

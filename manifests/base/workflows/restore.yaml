@@ -38,7 +38,7 @@ spec:
       - name: cluster
         description: Required. Name of the InnoDBCluster.
       - name: backup
-        description: Required. Name of the backup, or latest for the cluster's newest backup. For a dump made by another tool, use mysqlbackup/NAME (a MySQLBackup of the operator) or s3://BUCKET/FOLDER/.
+        description: Required. Name of the backup, or latest for the cluster's newest backup, which is refused if that one is damaged and no replay makes up for it. For a dump made by another tool, use mysqlbackup/NAME (a MySQLBackup of the operator) or s3://BUCKET/FOLDER/.
       - name: from-cluster
         description: Cluster that backup=latest refers to. If empty, it is the cluster that is being restored.
         value: ''
@@ -49,7 +49,7 @@ spec:
           - "false"
         value: "false"
       - name: role
-        description: 'A successor continues the source: it gets its archived writes, spec, safeguards and events. A copy runs no events and takes no clients. With auto, a new cluster is a successor if the source is gone from this namespace and the whole backup is restored without a past target.'
+        description: 'A successor continues the source: it gets its archived writes, spec, safeguards and events. A copy runs no events and takes no clients. With auto, a new cluster is a successor if the source is gone from this namespace and the whole backup is restored without a past target. If auto would omit the archived writes of a source that may be lost, the run is refused.'
         enum:
           - auto
           - successor
@@ -2082,7 +2082,7 @@ spec:
           - name: approve
             default: "NO"
             description: |-
-              Run restore on this protected cluster, with the parameters of this run?
+              Run restore on this cluster, with the parameters of this run?
 
               {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:

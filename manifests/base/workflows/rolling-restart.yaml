@@ -516,7 +516,7 @@ spec:
           - name: approve
             default: "NO"
             description: |-
-              Run rolling-restart on this protected cluster, with the parameters of this run?
+              Run rolling-restart on this cluster, with the parameters of this run?
 
               {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:

@@ -435,7 +435,7 @@ spec:
           - name: approve
             default: "NO"
             description: |-
-              Run rotate-credentials on this protected cluster, with the parameters of this run?
+              Run rotate-credentials on this cluster, with the parameters of this run?
 
               {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:

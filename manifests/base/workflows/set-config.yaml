@@ -440,7 +440,7 @@ spec:
           - name: approve
             default: "NO"
             description: |-
-              Run set-config on this protected cluster, with the parameters of this run?
+              Run set-config on this cluster, with the parameters of this run?
 
               {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:

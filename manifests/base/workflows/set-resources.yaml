@@ -477,7 +477,7 @@ spec:
           - name: approve
             default: "NO"
             description: |-
-              Run set-resources on this protected cluster, with the parameters of this run?
+              Run set-resources on this cluster, with the parameters of this run?
 
               {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:

@@ -1368,7 +1368,7 @@ spec:
           - name: approve
             default: "NO"
             description: |-
-              Run upgrade-cluster on this protected cluster, with the parameters of this run?
+              Run upgrade-cluster on this cluster, with the parameters of this run?
 
               {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:

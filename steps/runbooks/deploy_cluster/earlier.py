@@ -26,6 +26,7 @@ from steps.cluster.model.spec.references import excessive_access, exists, missin
 from steps.cluster.model.spec.source import SourceSpec
 from steps.cluster.operations.creation.initial_data import refuse_initial_data
 from steps.cluster.operations.creation.old_volumes import earlier_claims, servers_for
+from steps.cluster.operations.masked_volumes import mark_of_claims
 from steps.core.advice import manual
 from steps.core.errors import Refused, StepError
 from steps.orchestration.diagnosis.deleted import ask_for_version, newest_backup
@@ -105,8 +106,7 @@ def find_earlier(cluster: ClusterHandle, existing: Cluster | None, request: Clus
     request = sized_like(SourceSpec.of(existing), request) if existing else _sized(request, record.source, claims)
     request = replace(request, join_guard=labels.get(JOIN_GUARD, request.join_guard))
     annotations = _without(record.source.annotations, current.annotations) if record.source else {}
-    if record.source:
-        annotations |= _without({MASKED_ANNOTATION: record.source.masked}, current.annotations)
+    annotations |= _without({MASKED_ANNOTATION: mark_of_claims(claims)}, current.annotations)
     earlier = Earlier(request=request, labels=labels, annotations=annotations, warnings=[record.note])
     if existing:
         return _for_existing_resource(existing, earlier, record, servers_for(claims))

@@ -51,6 +51,7 @@ from steps.cluster.operations.creation.old_volumes import (
 )
 from steps.cluster.operations.creation.rejection import rejection_error
 from steps.cluster.operations.creation.startup import StartupWatch, explaining_startup
+from steps.cluster.operations.masked_volumes import copy_marks
 from steps.cluster.operations.new_servers import JoiningServers, advising_completion, configure_server, growth_patch
 from steps.cluster.operations.write_check import prove_write
 from steps.cluster.state.cluster_set import cluster_set_of
@@ -340,6 +341,7 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
     def conclude(self, found: _Found) -> None:
         assert self.ready is not None and self.old is not None
         primary = self.ready.topology.primary
+        copy_marks(self.kube, [self.handle.read()])
         if self.old.pods and primary:
             revoke_foreign_access(self.handle, primary.address, self.credentials)
         if self.result.change == "created" and not (found.earlier or self._is_part_of_restore):

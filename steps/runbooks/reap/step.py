@@ -37,6 +37,7 @@ from steps.cluster.model.standby_role import role_of
 from steps.cluster.operations.dead_sessions import end_dead_sessions
 from steps.cluster.operations.group_mode import revert
 from steps.cluster.operations.join_guard_event import update_guard_events
+from steps.cluster.operations.masked_volumes import copy_marks
 from steps.cluster.state import ledger as ledger_table
 from steps.cluster.state.work_tables import remove_leftovers
 from steps.core import polling
@@ -132,7 +133,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None], errors: Er
     with errors.collect(what="idle label of schedule-binlogs"):
         resume_if_needed(kube)
     reaper = _Reaper(kube, found, errors)
-    reaper.withdraw_outdated_records()
+    reaper.update_records()
     reaper.end_hung_backups()
     reaper.end_dead_sessions()
     reaper.start_due_backups()
@@ -212,7 +213,7 @@ class _Reaper:
         self.slow_locks = {name: lock for name, lock in found.stale_locks.items() if _is_slow(lock)}
         self.count = 0
 
-    def withdraw_outdated_records(self) -> None:
+    def update_records(self) -> None:
         with self.errors.collect(what="expiries of production clusters"):
             for cluster in map(read_declarations(self.kube).apply, self.found.clusters):
                 with self.errors.collect(cluster=cluster.name, what="expiry of a production cluster"):
@@ -220,6 +221,8 @@ class _Reaper:
         with self.errors.collect(what="records of deletions"):
             withdraw_deletions(self.kube)
             withdraw_removals(self.kube, self.found.clusters)
+        with self.errors.collect(what="marks of masked volumes"):
+            copy_marks(self.kube, self.found.clusters)
 
     def end_hung_backups(self) -> None:
         """Make Argo retry the backups that hang. Other runs may be changing a cluster, so a person must end them."""

@@ -15,7 +15,7 @@ from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.restore_role import RestoreRole
 from steps.clients.kube.api import Object
 from steps.clients.kube.bodies import decode_secret
-from steps.clients.kube.installation import installation_id
+from steps.clients.kube.installation import installation_id, may_be_same
 from steps.clients.kube.metadata import Meta
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.password_hash import is_supported, matches, new_hash
@@ -39,7 +39,7 @@ _FIRST_CONFIG_MAPS = ("kube-root-ca.crt", JOURNAL_CONFIGMAP)
 def is_from_elsewhere(kube: Kube, backup: Backup) -> bool:
     """Return whether a backup is from another namespace or site, or from a lost namespace of the same name."""
     ours = installation_id()
-    may_be_ours = ours.startswith(backup.owner) or backup.owner.startswith(ours)  # An ID may be unknown or partial.
+    may_be_ours = not (ours and backup.owner) or may_be_same(backup.owner, ours)
     if backup.namespace != kube.namespace or not may_be_ours:
         return True
     found = (kube.find("configmaps", name) for name in _FIRST_CONFIG_MAPS)

@@ -51,6 +51,7 @@ from steps.cluster.model.move_record import require_no_move
 from steps.cluster.model.policy.expiry import set_expiry
 from steps.cluster.model.policy.masked import masking_rules
 from steps.cluster.operations.join_guard_event import update_guard_events
+from steps.cluster.operations.masked_volumes import copy_marks
 from steps.cluster.operations.new_servers import take_differences
 from steps.cluster.state.primary import primary_session
 from steps.core.declare import option_field, step
@@ -256,7 +257,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         if self.mark and self.resource and self.mark != masking_rules(self.resource):
             # The UID fails the patch if the cluster that was examined has been replaced.
             metadata = {"uid": self.resource.uid, "annotations": {MASKED_ANNOTATION: self.mark}}
-            self.kube.patch_cluster(self.cluster, {"metadata": metadata})
+            copy_marks(self.kube, [self.kube.patch_cluster(self.cluster, {"metadata": metadata})])
 
     def _finish(self, outputs: RestoreOutputs) -> RestoreResult:
         """End the restore of a cluster that has all of its data, and return the result."""

@@ -3,6 +3,8 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: tiphys-settings
+  annotations:
+    tiphys.dev/token-scopes: ''
   labels:
     app.kubernetes.io/part-of: tiphys
     workflows.argoproj.io/configmap-type: Parameter

@@ -20,3 +20,9 @@ rules:
       - pods
     verbs:
       - get
+  - apiGroups:
+      - ''
+    resources:
+      - namespaces
+    verbs:
+      - get

@@ -29,12 +29,13 @@ spec:
         description: Account name. The default is DATABASE for an owner, and else DATABASE_ACCESS.
         value: ''
       - name: access
-        description: Rights on the schema. `read` can select, `write` can also change rows, and `owner` also definitions.
+        description: Rights on the schema. `read` can select, `write` can also change rows, and `owner` also definitions. If this is empty, an existing account keeps its rights, and a new one is an owner.
         enum:
+          - ''
           - owner
           - write
           - read
-        value: owner
+        value: ''
       - name: secret
         description: Secret name, by default CLUSTER-USER-db.
         value: ''
@@ -422,7 +423,7 @@ spec:
           - name: approve
             default: "NO"
             description: |-
-              Run create-database on this protected cluster, with the parameters of this run?
+              Run create-database on this cluster, with the parameters of this run?
 
               {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
@@ -889,7 +890,7 @@ spec:
           - name: user
             value: ''
           - name: access
-            value: owner
+            value: ''
           - name: secret
             value: ''
           - name: dry-run

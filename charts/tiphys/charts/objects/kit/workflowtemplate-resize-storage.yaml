@@ -435,7 +435,7 @@ spec:
           - name: approve
             default: "NO"
             description: |-
-              Run resize-storage on this protected cluster, with the parameters of this run?
+              Run resize-storage on this cluster, with the parameters of this run?
 
               {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:

@@ -469,7 +469,7 @@ spec:
           - name: approve
             default: "NO"
             description: |-
-              Run scale-cluster on this protected cluster, with the parameters of this run?
+              Run scale-cluster on this cluster, with the parameters of this run?
 
               {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:

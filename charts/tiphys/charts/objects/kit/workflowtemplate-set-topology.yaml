@@ -463,7 +463,7 @@ spec:
           - name: approve
             default: "NO"
             description: |-
-              Run set-topology on this protected cluster, with the parameters of this run?
+              Run set-topology on this cluster, with the parameters of this run?
 
               {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:

@@ -493,7 +493,7 @@ spec:
           - name: approve
             default: "NO"
             description: |-
-              Run switch-primary on this protected cluster, with the parameters of this run?
+              Run switch-primary on this cluster, with the parameters of this run?
 
               {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
