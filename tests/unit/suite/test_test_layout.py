@@ -4,7 +4,7 @@ import ast
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.help import PROJECT
+from tests.help import PACKAGES, PROJECT
 
 TESTS = PROJECT / "tests"
 
@@ -44,3 +44,14 @@ def test_no_file_imports_a_test_file_or_a_conftest():
 def test_application_shares_no_code_with_the_product():
     imported = {module for path in (TESTS / "help/application").glob("*.py") for module in imported_modules(path)}
     assert "mysql" in imported and not imported & {"steps", "tiphys"}
+
+
+def test_histories_share_no_code_with_the_product():
+    """Most of tests/help imports the product, so only conftest.py, which finds the platform, may use it."""
+    files = set((TESTS / "scenarios/histories").glob("*.py")) - {TESTS / "scenarios/histories/conftest.py"}
+    nodes = [node for path in files for node in statements(ast.parse(path.read_text()))]
+    imported = {alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names}
+    imported |= {"." * node.level + (node.module or "") for node in nodes if isinstance(node, ast.ImportFrom)}
+    of_project = {name for name in imported if name.partition(".")[0] in (*PACKAGES, "tests", "bench", "")}
+    assert of_project
+    assert {name for name in of_project if not name.startswith("tests.scenarios.histories")} == set()

@@ -1,0 +1,28 @@
+"""Counts what histories have done, so that a run in which everything was refused does not look like a good one."""
+
+from collections import Counter
+
+
+class Tally:
+    def __init__(self):
+        self.histories = 0
+        self.moves = Counter()
+        self.runs = Counter()
+        self.succeeded = Counter()
+        self.abandoned = []
+
+    def add(self, history):
+        self.histories += 1
+        self.moves.update(type(move).__name__ for move in history.moves)
+        self.runs.update(result.template for result in history.runs.results)
+        self.succeeded.update(result.template for result in history.runs.results if result.has_succeeded)
+        self.abandoned += history.runs.abandoned
+
+    def __str__(self):
+        moves = ", ".join(f"{count} {name}" for name, count in self.moves.most_common())
+        runs = ", ".join(f"{self.succeeded[name]} of {count} {name}" for name, count in self.runs.most_common())
+        return (
+            f"{self.histories} histories with {self.moves.total()} moves: {moves}\n"
+            f"Runs that succeeded: {runs}\n"
+            f"Runs that were terminated because they did not end: {', '.join(self.abandoned) or 'none'}"
+        )
