@@ -1,11 +1,13 @@
 """Chooses the next move from what exists.
 
-A history uses only a few features, so that their moves meet often (swarm testing). Within them, it prefers the cluster
-of the last move, and moves that it has not made yet.
+A history has only one or two subjects, so that their moves meet often (swarm testing). Within them, it prefers the
+cluster of the last move, and moves that it has not yet made in a cluster's present state.
 """
 
+import math
 from collections import Counter
 from dataclasses import dataclass
+from datetime import UTC, datetime
 
 from hypothesis import strategies as st
 
@@ -13,17 +15,34 @@ from tests.scenarios.histories import moves
 from tests.scenarios.histories.kubernetes_api import annotations_of, labels_of
 
 NAMES = ("a", "b", "c")
-FEATURES = ("expiry", "deletion", "copies", "restores", "access", "servers", "interruptions")
-feature_sets = st.permutations(FEATURES).flatmap(lambda order: st.sampled_from([order[:2], order[:3]]))
-
-STEPS = {moves.Delete: 5, moves.Reap: 5, moves.Restore: 3}
+SUBJECTS = ("expiry", "deletion", "copies", "access")
+EXTRAS = ((), (), ("interruptions",), ("interruptions",), ("interruptions",), ("servers", "interruptions"))
+STEPS = {moves.Delete: 4, moves.Reap: 4, moves.Restore: 3}
 """About how many steps a run has with those that it starts, if it has more than one."""
 MOST_EVENTS = 8
 
-often = st.sampled_from([False, True, True])
+often = st.sampled_from([False, True, True, True])
 seldom = st.sampled_from([False, False, False, True])
 tables = st.sampled_from([moves.TABLES[0], *moves.TABLES])
-parts = st.sampled_from(["", *moves.PARTS])
+parts = st.sampled_from(list(moves.PARTS))
+
+
+@st.composite
+def feature_sets(draw):
+    subjects = draw(st.permutations(SUBJECTS))[: draw(st.integers(1, 2))]
+    return (*subjects, *draw(st.sampled_from(EXTRAS)))
+
+
+@dataclass(frozen=True)
+class ClusterState:
+    """What decides which moves are worth making on a cluster."""
+
+    servers: int
+    is_guarded: bool
+    has_expiry: bool
+    has_expired: bool
+    has_login: bool
+    is_masked: bool
 
 
 @dataclass(frozen=True)
@@ -41,125 +60,142 @@ class Chooser:
         self._chosen = Counter()
 
     def draw(self, data):
-        offers = list(self._offers())
-        kinds = {offer.kind: self._weight_of_kind(offer) for offer in offers}
-        kind = data.draw(_weighted(kinds))
-        offer = data.draw(_weighted({each: self._weight_of_cluster(each) for each in offers if each.kind == kind}))
-        self._chosen[kind] += 1
+        states = {name: self._state_of(name, each) for name, each in sorted(self._history.site.clusters().items())}
+        offers = list(self._offers(states))
+        last_cluster = next((move.cluster for move in reversed(self._history.moves) if move.cluster), "")
+
+        def situation(offer):
+            return offer.kind, states.get(offer.cluster or last_cluster)
+
+        def weight(offer):
+            nearness = 2 if offer.cluster in ("", last_cluster) or offer.cluster not in states else 1
+            repetitions = 0 if offer.kind == "first write" else self._chosen[situation(offer)]
+            return max(1, 2 * nearness * offer.weight // (1 + repetitions) ** 2)
+
+        offer = data.draw(_weighted({offer: weight(offer) for offer in offers}))
+        self._chosen[situation(offer)] += 1
         move = data.draw(offer.strategy)
-        may_be_disturbed = isinstance(move, moves.Runbook) and self._history.moves
-        if may_be_disturbed and "interruptions" in self._features and data.draw(often):
-            return data.draw(self._disturbances(move))
+        may_be_disturbed = "interruptions" in self._features and isinstance(move, moves.Runbook)
+        if may_be_disturbed and self._history.moves and data.draw(often if type(move) in STEPS else seldom):
+            return data.draw(self._disturbances(move, states))
         return move
 
-    def _weight_of_kind(self, offer):
-        return max(1, 3 * offer.weight // (1 + self._chosen[offer.kind]))
+    def _uses(self, *features):
+        return any(feature in self._features for feature in features)
 
-    def _weight_of_cluster(self, offer):
-        recent = [move.cluster for move in self._history.moves if move.cluster][-1:]
-        return 3 if offer.cluster in recent else 1
+    def _state_of(self, name, cluster):
+        site = self._history.site
+        is_labelled = any(labels_of(cluster).get(key) == value for key, value in moves.SAFEGUARDS.values())
+        expiry = annotations_of(cluster).get(moves.EXPIRES)
+        return ClusterState(
+            servers=cluster["spec"]["instances"],
+            is_guarded=is_labelled or name in site.declarations(),
+            has_expiry=bool(expiry),
+            has_expired=bool(expiry) and datetime.fromisoformat(expiry) < datetime.now(UTC),
+            has_login=bool(site.api.find("secrets", site.login_secret(name))),
+            is_masked=name in self._history.ledger.masked,
+        )
 
-    def _offers(self):
-        history = self._history
-        clusters = history.site.clusters()
-        backed_up = sorted({dump.cluster for dump in history.seen.dumps})
-        unused = [name for name in NAMES if name not in history.seen.rows][:1]
-        ttl = often if "expiry" in self._features else seldom if "deletion" in self._features else st.just(False)
-        is_in_use = bool(history.ledger.rows)
-        for name in sorted(history.seen.rows.keys() - clusters.keys()):
-            yield _offer(moves.Deploy, name, 6, kind="deploy again")
-        for name in unused:
-            if not clusters or (is_in_use and len(clusters) == 1):
-                yield _offer(moves.Deploy, name, 3 if "copies" in self._features else 1, ttl=ttl)
-        for name in sorted(clusters):
+    def _offers(self, states):
+        seen = self._history.seen
+        unused = [name for name in NAMES if name not in seen.rows][:1]
+        for name in sorted(seen.rows.keys() - states.keys()):
+            yield _offer(moves.Deploy, name, 8, kind="deploy again")
+        if unused and len(states) < (2 if self._uses("copies") and self._history.ledger.rows else 1):
+            yield _offer(moves.Deploy, unused[0], 2 if states else 6, ttl=self._ttl())
+        for name, state in states.items():
             yield from self._data_offers(name)
-        if not is_in_use and clusters:
-            return  # Without a row, few moves can do harm.
-        for name, cluster in sorted(clusters.items()):
-            yield from self._expiry_offers(name, cluster)
-            yield from self._cluster_offers(name, cluster)
-        for name in [*sorted(clusters), *unused]:
-            yield from self._restore_offers(name, backed_up, exists=name in clusters, ttl=ttl)
-        yield from self._later_offers()
+            yield from self._label_offers(name, state)
+            yield from self._cluster_offers(name, state)
+        for name in [*states, *unused]:
+            yield from self._restore_offers(name, exists=name in states)
+        yield from self._later_offers(states)
+
+    def _ttl(self):
+        if self._uses("expiry"):
+            return often if self._history.moves else st.just(True)
+        return seldom if self._uses("deletion") else st.just(False)
 
     def _data_offers(self, name):
         history = self._history
         saved = set().union(*(dump.values for dump in history.seen.dumps))
-        has_unsaved_rows = any(row.cluster == name and value not in saved for value, row in history.ledger.rows.items())
-        yield _offer(moves.Write, name, 2 if has_unsaved_rows else 8, table=tables, kind=f"write {has_unsaved_rows}")
-        if history.seen.rows.get(name):
+        if any(row.cluster == name and value not in saved for value, row in history.ledger.rows.items()):
+            yield _offer(moves.Write, name, 1, table=tables)
+            yield _offer(moves.BackUp, name, 5 if self._uses("copies", "access") else 1)
             yield _offer(moves.DropTable, name, 1, table=tables)
-        if self._has_news(name):
-            needs_backups = {"copies", "restores", "access"} & set(self._features)
-            yield _offer(moves.BackUp, name, 6 if needs_backups else 1)
+        else:  # Only a row that no backup has can be lost.
+            yield _offer(moves.Write, name, 20, table=tables, kind="first write")
 
-    def _has_news(self, name):
-        """Return whether a cluster has rows, and has been changed since the user's last backup of it."""
-        last = next((move for move in reversed(self._history.moves) if move.cluster == name), None)
-        return bool(self._history.seen.rows.get(name)) and not isinstance(last, moves.BackUp)
-
-    def _expiry_offers(self, name, cluster):
-        is_labelled = any(labels_of(cluster).get(key) == value for key, value in moves.SAFEGUARDS.values())
-        is_guarded = is_labelled or name in self._history.site.declarations()
-        if is_guarded:
-            yield _offer(moves.Unlabel, name, 5)
-        if "expiry" not in self._features:
-            return
-        if not is_guarded:
-            yield _offer(moves.Label, name, 4, safeguard=st.sampled_from(list(moves.SAFEGUARDS)), declared=seldom)
-        if moves.EXPIRES in annotations_of(cluster):
-            yield Offer("time", name, 3, st.just(moves.PassTime()))
+    def _label_offers(self, name, state):
+        if state.is_guarded:
+            yield _offer(moves.Unlabel, name, 6)
+        elif self._uses("expiry"):
+            yield _offer(
+                moves.Label,
+                name,
+                6 if state.has_expiry else 2,
+                safeguard=st.sampled_from(list(moves.SAFEGUARDS)),
+                declared=seldom,
+            )
+        if state.has_expiry and self._uses("expiry"):
             yield _offer(moves.Deploy, name, 1, ttl=st.just(True), kind="postpone")
 
-    def _cluster_offers(self, name, cluster):
-        site = self._history.site
-        if "deletion" in self._features:
-            yield _offer(moves.Delete, name, 5, backup=seldom.map(lambda skips: not skips), in_use=often)
+    def _cluster_offers(self, name, state):
+        if self._uses("deletion") and self._history.seen.rows.get(name):
+            backup = seldom.map(lambda is_skipped: not is_skipped)
+            yield _offer(moves.Delete, name, 2 if state.is_guarded else 6, backup=backup, in_use=often)
             yield _offer(moves.KubectlDelete, name, 2)
-        if "access" in self._features:
-            has_login = site.api.find("secrets", site.login_secret(name))
-            yield _offer(moves.RemoveAccess, name, 4) if has_login else _offer(moves.Grant, name, 8)
-        if "servers" in self._features:
+        if self._uses("access"):
+            yield _offer(moves.RemoveAccess, name, 4) if state.has_login else _offer(moves.Grant, name, 10)
+        if self._uses("servers"):
             yield _offer(moves.Restart, name, 2)
-            if cluster["spec"]["instances"] == 1:
+            if state.servers == 1:
                 yield _offer(moves.Scale, name, 2, servers=st.just(2))
             else:
-                yield _offer(moves.Scale, name, 4, servers=st.just(1), delete_claims=often, kind="scale down")
+                yield _offer(moves.Scale, name, 4, servers=st.just(1), delete_claims=often)
 
-    def _restore_offers(self, name, backed_up, *, exists, ttl):
-        how = {"replace": st.just(True)} if exists else {"create": st.just(True)}
-        how |= {"part": parts, "oldest": seldom}
-        if name in backed_up and {"restores", "access", "deletion"} & set(self._features):
-            yield _offer(moves.Restore, name, 5 if "restores" in self._features else 3, **how)
+    def _restore_offers(self, name, *, exists):
+        backed_up = sorted({dump.cluster for dump in self._history.seen.dumps})
+        how = {"replace" if exists else "create": st.just(True), "oldest": seldom}
+        how["part"] = parts if self._uses("copies") else st.sampled_from(["", "", "", *moves.PARTS])
+        if name in backed_up:
+            yield _offer(moves.Restore, name, 6 if self._uses("access") or not exists else 1, **how)
         sources = [each for each in backed_up if each != name]
-        if sources and {"copies", "restores"} & set(self._features):
-            masks = [*moves.MASKS, "pattern", ""] if "copies" in self._features else []
-            how |= {"source": st.sampled_from(sources), "mask": st.sampled_from(["", *masks])}
-            if not exists:
-                how |= {"ttl": ttl, "role": st.sampled_from(["", "", "copy"])}
-            yield _offer(moves.Restore, name, 8 if masks else 3, **how, kind="refresh" if exists else "copy")
+        if not sources or not self._uses("copies", "access"):
+            return
+        how["source"] = st.sampled_from(sources)
+        if self._uses("copies"):
+            how["mask"] = st.sampled_from(["", "", *moves.MASKS])
+        if not exists:
+            how |= {"ttl": self._ttl(), "role": st.sampled_from(["", "", "copy"])}
+        weight = (12 if exists else 6) if self._uses("copies") else 1
+        yield _offer(moves.Restore, name, weight, **how, kind="refresh" if exists else "copy")
 
-    def _later_offers(self):
-        """Offer what happens after other moves: `reap`, and another attempt at a run that was disturbed."""
-        made = self._history.moves
-        if made and not isinstance(made[-1], moves.Reap) and {"expiry", "deletion"} & set(self._features):
+    def _later_offers(self, states):
+        """Offer what follows other moves: time, `reap`, and another attempt at a run that was disturbed."""
+        last = self._history.moves[-1] if self._history.moves else None
+        if any(state.has_expiry and not state.has_expired for state in states.values()):
+            yield Offer("time", "", 5, st.just(moves.PassTime()))
+        if last and not isinstance(last, moves.Reap) and self._uses("expiry", "deletion"):
             yield Offer("reap", "", 4, st.just(moves.Reap()))
-        if made and isinstance(made[-1], moves.During) and not self._history.runs.results[-1].has_succeeded:
-            yield Offer("again", made[-1].cluster, 4, st.just(made[-1].run))
+        if isinstance(last, moves.During) and not self._history.runs.results[-1].has_succeeded:
+            yield Offer("again", last.cluster, 6, st.just(last.run))
 
-    def _disturbances(self, run):
+    def _disturbances(self, run, states):
         """Return a strategy for a run that is interrupted, or that meets the application or a restart."""
-        point = {"step": st.integers(1, STEPS.get(type(run), 1)), "event": st.integers(0, MOST_EVENTS)}
-        interruption = st.sampled_from(list(moves.INTERRUPTIONS))
-        interrupted = st.builds(moves.During, st.just(run), **point, then=st.tuples(interruption))
+
+        def during(*actions, repeat=False):
+            point = {"step": st.integers(1, STEPS.get(type(run), 1)), "event": st.integers(0, MOST_EVENTS)}
+            return st.builds(moves.During, st.just(run), **point, then=st.tuples(*actions), repeat=st.just(repeat))
+
+        interrupted = during(st.sampled_from(list(moves.INTERRUPTIONS)))
         # A user who writes originals into a cluster while masking it has planted them there.
-        if run.cluster not in self._history.seen.clusters or getattr(run, "mask", ""):
+        if run.cluster not in states or getattr(run, "mask", ""):
             return interrupted
         write = st.builds(moves.Write, st.just(run.cluster), tables)
         accident = st.builds(moves.DropTable, st.just(run.cluster), tables) | st.just(moves.Restart(run.cluster))
-        busy = st.builds(moves.During, st.just(run), **point, then=st.tuples(write), repeat=st.just(True))
-        unlucky = st.builds(moves.During, st.just(run), **point, then=st.tuples(accident, write))
-        return st.sampled_from([interrupted, interrupted, busy, unlucky]).flatmap(lambda strategy: strategy)
+        strategies = {interrupted: 3, during(write, repeat=True): 2, during(accident, write): 1}
+        return _weighted(strategies).flatmap(lambda strategy: strategy)
 
 
 def _offer(move, cluster, weight, kind="", **fields):
@@ -167,4 +203,6 @@ def _offer(move, cluster, weight, kind="", **fields):
 
 
 def _weighted(weights):
-    return st.sampled_from([choice for choice, weight in weights.items() for _ in range(weight)])
+    """Return a strategy for the keys of `weights`. Hypothesis draws uniformly only from up to 256 values."""
+    scale = min(1, 200 / sum(weights.values()))
+    return st.sampled_from([choice for choice, weight in weights.items() for _ in range(math.ceil(scale * weight))])

@@ -21,7 +21,7 @@ class Machine(RuleBasedStateMachine):
         self._history = history
         self._errors = errors
 
-    @initialize(features=feature_sets, is_random=st.booleans())
+    @initialize(features=feature_sets(), is_random=st.booleans())
     def choose_features(self, features, is_random):
         hypothesis.assume(is_random)  # Hypothesis starts with the simplest example, which is the same for each seed.
         self._history.features = features
@@ -60,6 +60,8 @@ def generate(home, seed, length):
         stateful_step_count=length + 1,
         phases=[hypothesis.Phase.generate],
         derandomize=False,
+        deadline=None,
+        database=None,
         suppress_health_check=list(hypothesis.HealthCheck),
     )
     # Hypothesis also draws constants from the source, so a seed would mean another history in each commit.

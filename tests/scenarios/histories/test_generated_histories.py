@@ -21,7 +21,7 @@ CI_LENGTH = 10
 SEEDS = [int(seed) for seed in os.environ.get("TIPHYS_SOAK_SEEDS", "").replace(",", " ").split()]
 FIRST_SEED = int(os.environ.get("TIPHYS_SOAK_FIRST_SEED", "1"))
 MINUTES = float(os.environ.get("TIPHYS_SOAK_MINUTES", "60"))
-LENGTH = int(os.environ.get("TIPHYS_SOAK_MOVES", "14"))
+LENGTH = int(os.environ.get("TIPHYS_SOAK_MOVES", "16"))
 SHRINK_MINUTES = float(os.environ.get("TIPHYS_SOAK_SHRINK_MINUTES", "10"))
 
 
