@@ -17,8 +17,8 @@ from tests.scenarios.histories.kubernetes_api import annotations_of, labels_of
 NAMES = ("a", "b", "c")
 SUBJECTS = ("expiry", "deletion", "copies", "access")
 EXTRAS = ((), (), ("interruptions",), ("interruptions",), ("interruptions",), ("servers", "interruptions"))
-STEPS = {moves.Delete: 4, moves.Reap: 4, moves.Restore: 3}
-"""About how many steps a run has with those that it starts, if it has more than one."""
+STEPS = {moves.Delete: 4, moves.Reap: 5, moves.Restore: 3}
+"""About how many steps a run has with those that it starts, if it has more than one. A replacement has one."""
 MOST_EVENTS = 8
 
 often = st.sampled_from([False, True, True, True])
@@ -123,7 +123,8 @@ class Chooser:
             yield _offer(moves.Write, name, 1, table=tables)
             yield _offer(moves.BackUp, name, 5 if self._uses("copies", "access") else 1)
             yield _offer(moves.DropTable, name, 1, table=tables)
-        else:  # Only a row that no backup has can be lost.
+        elif not isinstance(history.moves[-1], moves.Write) or history.moves[-1].cluster != name:
+            # Only a row that no backup has can be lost. A refused write is not repeated at once.
             yield _offer(moves.Write, name, 20, table=tables, kind="first write")
 
     def _label_offers(self, name, state):
@@ -184,8 +185,10 @@ class Chooser:
     def _disturbances(self, run, states):
         """Return a strategy for a run that is interrupted, or that meets the application or a restart."""
 
+        steps = 1 if getattr(run, "replace", False) else STEPS.get(type(run), 1)
+
         def during(*actions, repeat=False):
-            point = {"step": st.integers(1, STEPS.get(type(run), 1)), "event": st.integers(0, MOST_EVENTS)}
+            point = {"step": st.integers(1, steps), "event": st.integers(0, MOST_EVENTS)}
             return st.builds(moves.During, st.just(run), **point, then=st.tuples(*actions), repeat=st.just(repeat))
 
         interrupted = during(st.sampled_from(list(moves.INTERRUPTIONS)))

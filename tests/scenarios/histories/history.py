@@ -4,7 +4,7 @@ import textwrap
 import time
 from contextlib import closing
 
-from tests.scenarios.histories.kubernetes_api import is_terminating, name_of
+from tests.scenarios.histories.kubernetes_api import is_terminating, name_of, uid_of
 from tests.scenarios.histories.ledger import Fault, Ledger, Observation
 from tests.scenarios.histories.moves import Runbook
 from tests.scenarios.histories.runs import Runs
@@ -25,6 +25,7 @@ class History:
         """The positions of the runs that were refused, or that failed, without a visible effect."""
         self.notes = []
         self.fault = None
+        self._stuck = set()
 
     def make(self, move):
         """Make a move, wait for its consequences, and look at the site."""
@@ -32,7 +33,7 @@ class History:
         self.moves.append(move)
         before = self.seen
         note = move.make(self)
-        waited_for(self._has_finished_deleting, DELETION_SECONDS)
+        self._wait_for_deletions()
         self.seen = self.site.observe(self.ledger.masked)
         self.ledger.finish_move(self.seen)
         if isinstance(move, Runbook) and not self.runs.results[-1].has_succeeded and self.seen == before:
@@ -76,9 +77,14 @@ class History:
                 api.patch(resource, name, {"metadata": {"finalizers": None}})
         return not left
 
-    def _has_finished_deleting(self):
+    def _wait_for_deletions(self):
+        """Wait for each deletion only once, because that of a cluster that has never started does not end."""
+        if not waited_for(lambda: self._terminating() <= self._stuck, DELETION_SECONDS):
+            self._stuck |= self._terminating()
+
+    def _terminating(self):
         objects = self.site.own("innodbclusters") + self.site.own("pods", CLUSTER_LABEL)
-        return not any(map(is_terminating, objects))
+        return {uid_of(each) for each in objects if is_terminating(each)}
 
 
 def replay(home, moves):

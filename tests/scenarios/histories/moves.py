@@ -188,7 +188,7 @@ class Runbook(Move):
         if result.has_succeeded:
             self.acknowledge(user, result.outputs)
             return result.phase
-        return f"{result.phase}: {result.outputs.get('summary') or result.outputs.get('error', '')}"
+        return f"{result.phase}: {result.outputs.get('summary', '')}".removesuffix(": ")
 
     def request(self, user):
         """Tell the ledger what the user asks for, and return the parameters other than `cluster`."""

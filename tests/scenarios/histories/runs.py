@@ -21,6 +21,8 @@ class Result:
     template: str
     phase: str
     outputs: dict[str, str]
+    crashes: list[str]
+    """The log lines of unexpected exceptions. They break none of the promises, but each is a bug."""
 
     @property
     def has_succeeded(self):
@@ -66,8 +68,13 @@ class Runs:
         self._follow(watcher)
         status = self._api.find("workflows", name)["status"]
         outputs = {each["name"]: each.get("value", "") for each in status.get("outputs", {}).get("parameters", [])}
-        self.results.append(Result(template, status["phase"], outputs))
+        self.results.append(Result(template, status["phase"], outputs, self._crashes(name)))
         return self.results[-1]
+
+    def _crashes(self, run):
+        pods = self._api.all("pods", f"{RUN_LABEL}={run}")
+        failed = [name_of(pod) for pod in pods if pod.get("status", {}).get("phase") == "Failed"]
+        return [line for pod in failed for line in self._api.log_lines(pod) if '"step-crashed"' in line]
 
     def _follow(self, watcher):
         deadline = time.monotonic() + PATIENCE_SECONDS

@@ -10,6 +10,7 @@ class Tally:
         self.runs = Counter()
         self.succeeded = Counter()
         self.abandoned = []
+        self.crashes = []
 
     def add(self, history):
         self.histories += 1
@@ -17,12 +18,16 @@ class Tally:
         self.runs.update(result.template for result in history.runs.results)
         self.succeeded.update(result.template for result in history.runs.results if result.has_succeeded)
         self.abandoned += history.runs.abandoned
+        self.crashes += [line for result in history.runs.results for line in result.crashes]
 
     def __str__(self):
         moves = ", ".join(f"{count} {name}" for name, count in self.moves.most_common())
         runs = ", ".join(f"{self.succeeded[name]} of {count} {name}" for name, count in self.runs.most_common())
-        return (
-            f"{self.histories} histories with {self.moves.total()} moves: {moves}\n"
-            f"Runs that succeeded: {runs}\n"
-            f"Runs that were terminated because they did not end: {', '.join(self.abandoned) or 'none'}"
-        )
+        lines = [
+            f"{self.histories} histories with {self.moves.total()} moves: {moves}",
+            f"Runs that succeeded: {runs}",
+            f"Runs that were terminated because they did not end: {', '.join(self.abandoned) or 'none'}",
+            f"Steps that crashed: {len(self.crashes)}",
+            *self.crashes,
+        ]
+        return "\n".join(lines)
