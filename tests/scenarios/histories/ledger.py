@@ -69,6 +69,7 @@ class RemovedPassword:
 class Ledger:
     def __init__(self):
         self.rows = {}
+        self.acknowledged_rows = 0
         self.temporary = set()
         self.masked = set()
         self.passwords = defaultdict(set)
@@ -88,6 +89,7 @@ class Ledger:
     def acknowledge_row(self, cluster, value):
         is_expendable = cluster in self.temporary | self._requested_ttl | self._accepted_loss
         self.rows[value] = Row(cluster, is_owed=not is_expendable)
+        self.acknowledged_rows += 1
 
     def drop_rows(self, cluster, values):
         """Forget rows that the user has dropped. Dropping a copy of another cluster's row excuses nothing."""

@@ -107,6 +107,8 @@ class Site:
         if entry and not self.api.find("configmaps", DECLARATIONS):
             self.api.create("configmaps", {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": DECLARATIONS}})
         self.api.patch("configmaps", DECLARATIONS, {"data": {self.full(cluster): entry}})
+        if not (self.api.find("configmaps", DECLARATIONS) or {}).get("data"):
+            self.api.delete("configmaps", DECLARATIONS)  # Other tests on this platform create their own.
 
     def login_secret(self, cluster):
         return f"{self.full(cluster)}-{USER}-db"

@@ -6,6 +6,7 @@ from collections import Counter
 class Tally:
     def __init__(self):
         self.histories = 0
+        self.rows = 0
         self.moves = Counter()
         self.runs = Counter()
         self.succeeded = Counter()
@@ -14,6 +15,7 @@ class Tally:
 
     def add(self, history):
         self.histories += 1
+        self.rows += history.ledger.acknowledged_rows
         self.moves.update(type(move).__name__ for move in history.moves)
         self.runs.update(result.template for result in history.runs.results)
         self.succeeded.update(result.template for result in history.runs.results if result.has_succeeded)
@@ -25,6 +27,7 @@ class Tally:
         runs = ", ".join(f"{self.succeeded[name]} of {count} {name}" for name, count in self.runs.most_common())
         lines = [
             f"{self.histories} histories with {self.moves.total()} moves: {moves}",
+            f"Acknowledged rows: {self.rows}",
             f"Runs that succeeded: {runs}",
             f"Runs that were terminated because they did not end: {', '.join(self.abandoned) or 'none'}",
             f"Steps that crashed: {len(self.crashes)}",

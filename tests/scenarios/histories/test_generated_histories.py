@@ -15,8 +15,9 @@ from tests.scenarios.histories.machine import generate
 from tests.scenarios.histories.shrinking import shrink
 from tests.scenarios.histories.tally import Tally
 
-CI_SEED = 1
-CI_LENGTH = 10
+CI_SEEDS = (1, 2)
+"""Together, they label, grant, delete, restore, mask and reap. Both find a fault of 0.10.0."""
+CI_LENGTH = 12
 
 SEEDS = [int(seed) for seed in os.environ.get("TIPHYS_SOAK_SEEDS", "").replace(",", " ").split()]
 FIRST_SEED = int(os.environ.get("TIPHYS_SOAK_FIRST_SEED", "1"))
@@ -31,10 +32,11 @@ def seeds_for(minutes):
 
 
 @pytest.mark.slow
-def test_short_history_keeps_the_promises(home):
-    history = generate(home, CI_SEED, CI_LENGTH)
-    assert not history.fault, f"Seed {CI_SEED}:\n{history}"
-    assert history.ledger.rows, f"The history ends without a row, so it shows too little:\n{history}"
+@pytest.mark.parametrize("seed", CI_SEEDS)
+def test_short_history_keeps_the_promises(home, seed):
+    history = generate(home, seed, CI_LENGTH)
+    assert not history.fault, str(history)
+    assert history.ledger.acknowledged_rows, f"No row was written, so the history shows nothing:\n{history}"
 
 
 @pytest.mark.soak
@@ -64,4 +66,4 @@ def test_many_histories_keep_the_promises(home, capsys):
         show(reports[-1])
     if failed:
         pytest.fail("\n".join([f"These seeds have failed: {list(failed)}", *reports]), pytrace=False)
-    assert tally.succeeded["deploy-cluster"], "No cluster was deployed, so the histories show nothing."
+    assert tally.rows, "No row was written, so the histories show nothing."
