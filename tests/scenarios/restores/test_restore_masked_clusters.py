@@ -153,6 +153,18 @@ def test_clusters_made_from_a_masked_one_are_masked(platform, original, staging,
     platform.succeeds("restore", cluster=staging.name, mask=RULES, create=True, dry_run=True, **original)
 
 
+def test_volumes_keep_the_mark_without_a_backup(platform, original, staging):
+    platform.succeeds("restore", cluster=staging.name, mask=RULES, create=True, **original, **SMALL)
+    version = platform.kube.cluster(staging.name).version
+    platform.kube.delete("innodbclusters", staging.name)
+    wait_for(
+        lambda: not platform.kube.find_cluster(staging.name) and not platform.kube.servers(staging.name), "its end"
+    )
+    platform.run_schedule("reap")
+    created_with_mark(staging, "deploy-cluster", version=version, environment="test", **SMALL)
+    refusal(staging, "accepts no unmasked rows", replace=True, **original)
+
+
 def test_standby_and_replay_are_masked_only_while_their_source_is(platform, original, staging, other):
     platform.succeeds("restore", cluster=staging.name, mask=RULES, create=True, binlogs="on", **original, **SMALL)
     platform.run_schedule("schedule-binlogs")
