@@ -215,12 +215,16 @@ def _is_whole(bucket: Bucket, name: str, content: bytes) -> bool:
     return all(sizes.get(backup_prefix(name) + file) == entry.size for file, entry in files.items())
 
 
-def finish_removals(bucket: Bucket, cluster: str, namespace: str, dry_run: bool) -> None:
-    """Finish the deletions that an earlier run of this installation started."""
-    bucket.each_layer(REMOVING, lambda layer: _finish_removals(bucket, layer, cluster, namespace, dry_run), "removed")
+def finish_removals(bucket: Bucket, cluster: str, namespace: str, dry_run: bool) -> list[str]:
+    """Finish the deletions that an earlier run of this installation started, and return the names of those backups."""
+    layers = bucket.each_layer(
+        REMOVING, lambda layer: _finish_removals(bucket, layer, cluster, namespace, dry_run), "removed"
+    )
+    return [name for names in layers for name in names]
 
 
-def _finish_removals(bucket: Bucket, layer: Bucket, cluster: str, namespace: str, dry_run: bool) -> None:
+def _finish_removals(bucket: Bucket, layer: Bucket, cluster: str, namespace: str, dry_run: bool) -> list[str]:
+    finished = []
     for marker in layer.keys(f"{REMOVING}/"):
         name = marker.split("/")[1]
         try:
@@ -246,3 +250,5 @@ def _finish_removals(bucket: Bucket, layer: Bucket, cluster: str, namespace: str
             _put_back(layer, name, content)
         else:
             _remove_rest(layer, name)
+            finished.append(name)
+    return finished

@@ -123,7 +123,7 @@ def prune_backups(options: PruneBackupsOptions) -> PruneBackupsOutputs:
     rules = read_rules(declared if resource or _annotation_of(declared) else None, requested)
     with closing(Bucket.from_environment(connections=32)) as bucket:
         removal_pending = any(cluster_of(marker.split("/")[1]) == cluster for marker in bucket.keys(f"{REMOVING}/"))
-        finish_removals(bucket, cluster, namespace, dry_run)
+        finished = finish_removals(bucket, cluster, namespace, dry_run)
         catalog = read_catalog(bucket, cluster)
         ownership = ownership_of(bucket, catalog, cluster, namespace, rules, owners)
         plan = make_plan(bucket, catalog, cluster, namespace, rules, ownership)
@@ -138,7 +138,7 @@ def prune_backups(options: PruneBackupsOptions) -> PruneBackupsOutputs:
         binlogs = prune_binlogs(
             bucket, namespace, cluster, created=created, dry_run=dry_run, gone=gone, ownership=ownership
         )
-    return _outputs(plan, kept_after_all, binlogs, dry_run)
+    return _outputs(plan, finished, kept_after_all, binlogs, dry_run)
 
 
 def read_rules(cluster: Cluster | None, requested: dict[str, int | None]) -> RetentionRules:
@@ -306,8 +306,9 @@ def _warn_of_idle_groups(plan: PrunePlan, catalog: Catalog, dry_run: bool) -> No
 
 
 def _outputs(
-    plan: PrunePlan, kept_after_all: list[str], binlogs: list[PrunedHistory], dry_run: bool
+    plan: PrunePlan, finished: list[str], kept_after_all: list[str], binlogs: list[PrunedHistory], dry_run: bool
 ) -> PruneBackupsOutputs:
+    """`finished` are the backups whose removal an earlier attempt had begun."""
     removed = [name for name in plan.removed if name not in kept_after_all]
     unfinished = [backup for backup in plan.leftovers if backup.name not in kept_after_all]
     size = sum(plan.sizes[name] for name in removed) + sum(backup.size for backup in unfinished)
@@ -316,6 +317,8 @@ def _outputs(
     verb = "would remove" if dry_run else "removed"
     names = join_names(removed, 5)
     line = f"{verb} {len(removed)} of {len(plan.decisions)} backups{': ' * bool(removed)}{names}; {leftovers} leftovers"
+    if finished:
+        line += f"; finished removing {join_names(finished, 5)}"
     if binlogs:
         line += f"; {sum(history.objects for history in binlogs)} objects of the binlog archive"
         size += sum(history.bytes for history in binlogs)
@@ -338,4 +341,6 @@ def _outputs(
         "binlogs": [asdict(history) for history in binlogs],
     }
     report.write_text(json.dumps(document, indent=2) + "\n")
-    return PruneBackupsOutputs(len(removed), kept, leftovers, size, plan=line, report=report, summary=line)
+    return PruneBackupsOutputs(
+        len(removed) + len(finished), kept, leftovers, size, plan=line, report=report, summary=line
+    )

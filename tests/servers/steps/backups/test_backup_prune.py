@@ -337,7 +337,9 @@ def test_interrupted_removal_leaves_a_complete_backup_or_none(bucket: Bucket, me
         assert listed == ({newest, name} if bucket.keys(f"backups/{name}/") == whole else {newest}), step
         finish_removals(bucket, "demo", "tiphys", dry_run=True)
         finish_removals(bucket, "other", "tiphys", dry_run=False)
-        finish_removals(bucket, "demo", "tiphys", dry_run=False)
+        is_half_removed = bucket.keys(f"backups/{name}/") not in ({}, whole)
+        finished = finish_removals(bucket, "demo", "tiphys", dry_run=False)
+        assert finished == [name] or not is_half_removed, step
         assert bucket.keys("removing/") == {}
         assert bucket.keys(f"backups/{name}/") in ({}, whole), step
         step += 1
