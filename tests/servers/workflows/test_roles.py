@@ -29,6 +29,7 @@ RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, SCHEDULES, DRAINS, GAME_DAYS, CONFIG, UP
 )
 INCIDENTS = "tiphys-incidents"
 DELETIONS = "tiphys-deletions"
+REHEARSALS = "tiphys-rehearsals"
 STANDBYS = "tiphys-standbys"
 REBUILDS = "tiphys-rebuilds"
 SET_RESOURCES = "tiphys-resources"
@@ -36,8 +37,16 @@ ACCOUNTS_BY_MODULE = {
     "backups/masking/key.py": [RUNBOOKS],
     "backups/masking/known_columns.py": [RUNBOOKS],
     "backups/masking/rules.py": [RUNBOOKS],
-    "cluster/model/policy/expiry.py": [RUNBOOKS],
-    "cluster/operations/removal.py": [VERIFICATIONS, REAP, UPGRADES, DELETIONS, "tiphys-rehearsals"],
+    "cluster/model/policy/expiry.py": [RUNBOOKS, REAP, DELETIONS],
+    "cluster/model/policy/masked.py": [RUNBOOKS, VERIFICATIONS],
+    "cluster/operations/masked_volumes.py": [RUNBOOKS, REAP],
+    "cluster/destruction/deletion_record.py": [RUNBOOKS, REAP, DELETIONS],
+    "cluster/destruction/removal_record.py": [RUNBOOKS],
+    **{
+        f"cluster/destruction/{name}.py": [RUNBOOKS, VERIFICATIONS, REAP, UPGRADES, REBUILDS, DELETIONS, REHEARSALS]
+        for name in ("gate", "proofs")
+    },
+    "cluster/operations/removal.py": [VERIFICATIONS, REAP, UPGRADES, DELETIONS, REHEARSALS],
     "orchestration/access.py": [REAP, "tiphys-databases"],
     "cluster/model/removed_logins.py": [REAP, "tiphys-databases"],
     "cluster/operations/absent_servers.py": [REAP, "tiphys-databases", "tiphys-credentials"],
@@ -312,6 +321,7 @@ VARIABLES = {
     ],
     ("backups/catalog/foreign_dumps", "PLURAL"): ["mysqlbackups"],
     ("runbooks/backup/operator/backup", "resource"): ["mysqlbackups", "secrets"],
+    ("cluster/destruction/deletion_record", "_CLAIMS"): ["persistentvolumeclaims"],
     ("cluster/operations/removal", "resource"): ["persistentvolumeclaims", "secrets"],
 }
 """Resource types for the Kubernetes calls that pass the type in a variable instead of a string literal.

@@ -110,7 +110,7 @@ def test_correction_of_a_mistake_keeps_its_careful_reading():
 def test_state_that_tiphys_records_on_a_cluster_is_no_mistake():
     sections = yaml.safe_load((PROJECT / "tiphys/reference/settings.yaml").read_text())
     (keys,) = (each["keys"] for each in sections if each["heading"].endswith("On MySQL clusters and nodes"))
-    elsewhere = ("a Secret", "NetworkPolicy", "a node", "volume claims")
+    elsewhere = ("a Secret", "NetworkPolicy", "a node", "volume claims", "those claims", "A pod annotation")
     own = [key.replace("ORDINAL", "3") for key, text in keys.items() if not any(each in text for each in elsewhere)]
     assert len(own) > 15
     assert not list(find_mistakes(cluster(*(f"annotation {key}=true" for key in own))))

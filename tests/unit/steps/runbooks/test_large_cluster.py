@@ -59,6 +59,7 @@ def scale_up(cluster, monkeypatch, timeout):
 
 def deploy_more(cluster, monkeypatch, timeout):
     stub(monkeypatch, deploy, "create_or_update", "StartupWatch", "gitops", "prove_write", "_describe_patch")
+    stub(monkeypatch, deploy, "withdraw_record", "with_declared", "end_expiry_of_production", "copy_marks")
     monkeypatch.setattr(deploy, "JoiningServers", lambda *_: Mock(assist=lambda _: ""))
     monkeypatch.setattr(deploy, "explaining_startup", lambda *_: nullcontext())
     monkeypatch.setattr(deploy, "_allowed_difference", lambda *_: Mock(patch={}))
