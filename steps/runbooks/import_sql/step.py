@@ -123,7 +123,7 @@ class SqlImport(Change[ImportOptions, ImportOutputs, None]):
 
     def plan(self) -> Plan[None]:
         with self._deleting_rejected_upload():
-            require_unmasked(self.resource)
+            require_unmasked(self.kube, self.resource)
         if not (self.dry_run or approved_plan.exists() or read_declarations(self.kube).may_protect(self.resource)):
             return Plan()  # `apply` makes the same checks, so do not read a large file once more.
         with self._deleting_rejected_upload(), fail_on_sigterm():

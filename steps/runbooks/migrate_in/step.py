@@ -182,7 +182,7 @@ class Follow(MoveChange):
         ended = None if move else last_move(self.resource)
         if ended and ended.run == self.workflow:  # This is a retry of a run with follow=false.
             return Plan(found=_Found(move=ended), nothing_to_do="The copy is complete.")
-        require_unmasked(self.resource)
+        require_unmasked(self.kube, self.resource)
         shared.accepted_findings(self.options.accept, _ACCEPTABLE)
         server = self._source(move)
         if not self.options.dry_run:

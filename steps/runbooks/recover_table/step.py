@@ -162,7 +162,7 @@ def recover_preflight(options: RecoverPreflightOptions) -> RecoverPreflightOutpu
     kube = client.connect(options.namespace)
     resource = kube.cluster(options.cluster)
     require_no_move(resource)
-    require_unmasked(resource)
+    require_unmasked(kube, resource)
     if multi_primary.read(resource):
         raise multi_primary_refusal(options.cluster)
     if options.replace and (reasons := lock_refusals(resource, options.workflow)):

@@ -40,7 +40,7 @@ def decide_mark(choice: BackupChoice[Any], parameters: Parameters, *, is_final: 
     if cluster is None:
         trace = _trace_under_name(choice)
     elif not mark:
-        require_unmasked(cluster)
+        require_unmasked(choice.kube, cluster)
         return ""
     elif own_mark := masking_rules(cluster):
         if mask and not choice.create:
