@@ -24,7 +24,7 @@ from steps.cluster.destruction.removal_record import removed_gtids
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.model.client import CLUSTERS
 from steps.cluster.model.policy.declared import CONFIG_MAP, read_declarations, with_declared
-from steps.cluster.model.policy.expiry import expiry_of
+from steps.cluster.model.policy.expiry import end_expiry_of_production, expiry_of
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import secret_name
 from steps.cluster.operations.removal import (
@@ -35,6 +35,7 @@ from steps.cluster.operations.removal import (
     wait_for_stop,
 )
 from steps.cluster.state.login_secrets import login_secrets
+from steps.core.advice import check_cluster
 from steps.core.blocker import Blocker, Refusal, cures
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
@@ -84,6 +85,8 @@ class Deletion(Change[CheckOptions, DeleteOutputs, Found]):
         if resource is None or resource.is_being_deleted:
             return self._plan_remainder(resource)
         declared = with_declared(self.kube, resource, strict=True)
+        if not self.dry_run:
+            end_expiry_of_production(self.kube, declared)  # The refusal advises removing the labels.
         if self.request.is_outdated(declared) and not self.may_have_changed():
             return Plan(nothing_to_do=f"Nothing was changed, because {self.cluster} has not expired.")
         if reasons := list(refusals.cluster_refusals(self.kube, declared, self.request)):
@@ -108,8 +111,7 @@ class Deletion(Change[CheckOptions, DeleteOutputs, Found]):
         if record is None or (deleted and deleted.uid != record.uid):
             if not (claims := own_claims(self.kube, self.cluster)):
                 return Plan(nothing_to_do=f"Nothing was changed, because there is no cluster {self.cluster}.")
-            seen = f"{self.cluster} was deleted without this runbook, and its claims may hold the only copy of its data"
-            return Plan(refusals=[refusals.unproven_claims(self.kube.namespace, claims, seen)], waits_for_move=False)
+            return Plan(refusals=[refusals.left_claims(self.handle, claims)], waits_for_move=False)
         found = Found(resource=None, claims=recorded_claims(self.handle), secrets=self._secrets(), backup=record.backup)
         declared = with_declared(self.kube, Cluster(metadata={"name": self.cluster}), strict=True)
         reasons = [*refusals.production_refusals(declared), *self.request.refusals(is_temporary=record.was_temporary)]
@@ -141,7 +143,8 @@ class Deletion(Change[CheckOptions, DeleteOutputs, Found]):
             usage = read_usage(self.handle, stopped.at if stopped else None)
         except StepError as error:
             seen = f"it is unknown whether applications use {self.cluster} ({str(error).rstrip('.')})"
-            yield Blocker.of(seen, "repair the cluster", name=APPLICATIONS)
+            diagnosis = check_cluster(self.cluster, f"This shows how to repair {self.cluster}.")
+            yield Blocker.of(seen, "repair the cluster", diagnosis, name=APPLICATIONS)
         else:
             yield from refusals.client_refusals(self.cluster, usage)
         if not found.needs_backup:

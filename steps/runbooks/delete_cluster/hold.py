@@ -11,7 +11,7 @@ from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import held_gtids
-from steps.cluster.destruction.deletion_record import withdraw_record
+from steps.cluster.destruction.deletion_record import recorded_claims, withdraw_record
 from steps.cluster.locks.hold import HeldLock, hold_lock, interrupted_run
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model.client import Kube
@@ -19,6 +19,7 @@ from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.standby_role import role_of
 from steps.cluster.operations.standby_fence import Primary, control_primary, open_primary
+from steps.cluster.state.activity.read import read_member
 from steps.cluster.state.topology import read_topology
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
@@ -76,10 +77,17 @@ def make_read_only(cluster: ClusterHandle, workflow: str) -> None:
             state = _read_state(primary)
             if earlier is None or earlier.server != state.server:
                 held.save({_KEY: asdict(state)})
+            _log_obstacles(primary)
             query(primary.connection, "SET GLOBAL super_read_only = ON")
             log("writes-stopped", cluster=cluster.name, primary=primary.member.pod)
 
     retry_temporary(attempt, _RETRY_SECONDS)
+
+
+def _log_obstacles(primary: Primary) -> None:
+    sessions = read_member(primary.member, primary.credentials).sessions.values()
+    if obstacles := [str(each) for each in sessions if each.delays_read_only]:
+        log("writers-awaited", sessions=obstacles)
 
 
 def _read_state(primary: Primary) -> StoppedWrites:
@@ -116,7 +124,7 @@ def roll_back(kube: Kube, name: str, lock: ClusterLock) -> str:
     cluster = ClusterHandle(kube, name)
     resource = cluster.find()
     if resource is None or resource.is_being_deleted:
-        return ""
+        return _describe_remainder(cluster)
     if interrupted_run(resource, lock.workflow, lock.operation) is None:
         return ""  # This is a later cluster of the same name.
     withdraw_record(cluster)  # This comes first, because the next write makes the record false.
@@ -125,6 +133,15 @@ def roll_back(kube: Kube, name: str, lock: ClusterLock) -> str:
         return ""
     retry_temporary(lambda: _allow_writes(cluster, before), _RETRY_SECONDS)
     return f"{name} accepts writes again."
+
+
+def _describe_remainder(cluster: ClusterHandle) -> str:
+    if not recorded_claims(cluster):
+        return ""
+    return (
+        f"The InnoDBCluster {cluster.name} is deleted, but its volumes remain. Run delete-cluster again to finish, or "
+        "deploy-cluster to bring it back."
+    )
 
 
 def _allow_writes(cluster: ClusterHandle, before: StoppedWrites) -> None:

@@ -2,7 +2,7 @@
 
 import os
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from steps.clients.kube.metadata import Meta
@@ -10,6 +10,7 @@ from steps.clients.mysql.prepared_xa import how_to_finish
 from steps.cluster.destruction.removal_record import removed_gtids
 from steps.cluster.locks.hold import lock_refusals
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import SCRATCH_LABEL
 from steps.cluster.model.operator.foreign_workloads import deletion_hazard
 from steps.cluster.model.origin import trigger_of
@@ -21,7 +22,7 @@ from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.gitops import manager_of
 from steps.cluster.model.spec.innodbcluster import claim_name
 from steps.cluster.operations.creation.old_volumes import MOST_SERVERS
-from steps.core.advice import Risk, manual
+from steps.core.advice import Risk, check_cluster, manual
 from steps.core.blocker import Blocker, Refusal
 from steps.core.text import join_names, sentence
 from steps.orchestration.call import CALL
@@ -74,7 +75,7 @@ def cluster_refusals(kube: Kube, cluster: Cluster, request: Request) -> Iterator
 def production_refusals(cluster: Cluster) -> Iterator[Refusal]:
     labels = {key: cluster.labels[key] for key in (ENVIRONMENT, PROTECTED) if key in cluster.labels}
     if named := [f"{key}={value}" for key, value in labels.items() if is_production({key: value})]:
-        cure = f"if it is no longer needed, first remove {' and '.join(named)} from it and from ConfigMap {CONFIG_MAP}"
+        cure = f"if it is no longer needed, first remove {' and '.join(named)} from it, or from ConfigMap {CONFIG_MAP}"
         yield Blocker.of(f"{cluster.name} is a production or protected cluster", cure)
 
 
@@ -98,8 +99,13 @@ def backup_refusals(cluster: Cluster, claims: Sequence[Meta], usage: Usage | Non
         yield f"{seen}: repair {cluster.name}, or run backup and then set make-backup=false"
     elif usage.prepared:
         yield Blocker.of("a backup would lack the prepared XA transactions", how_to_finish(list(usage.prepared)))
+    if usage and not usage.counts_errors:
+        seen = f"it cannot be seen whether applications try to write to {cluster.name} (performance_schema_error_size)"
+        yield Blocker.of(seen, "stop its clients", name=APPLICATIONS)
     if unknown := [claim for claim in removed_claims(cluster, claims) if removed_gtids(cluster, claim) is None]:
-        yield unproven_claims(cluster.namespace, unknown, "nothing records the data on the volumes of removed servers")
+        names = join_names([claim.name for claim in unknown])
+        seen = f"the volumes of removed servers ({names}) were never checked, and may have rows that no member has"
+        yield _unproven_claims(cluster.namespace, unknown, seen)
 
 
 def removed_claims(cluster: Cluster, claims: Sequence[Meta]) -> list[Meta]:
@@ -108,6 +114,13 @@ def removed_claims(cluster: Cluster, claims: Sequence[Meta]) -> list[Meta]:
     return [claim for claim in claims if claim.name in names]
 
 
-def unproven_claims(namespace: str, claims: Sequence[Meta], seen: str) -> Blocker:
+def left_claims(cluster: ClusterHandle, claims: Sequence[Meta]) -> Blocker:
+    seen = f"the cluster {cluster.name} was deleted without this runbook, so only its claims may have its data"
+    revival = check_cluster(cluster.name, f"This shows how to start {cluster.name} on its volumes again.")
+    blocker = _unproven_claims(cluster.namespace, claims, seen)
+    return replace(blocker, advice=(revival, *blocker.advice))
+
+
+def _unproven_claims(namespace: str, claims: Sequence[Meta], seen: str) -> Blocker:
     command = f"kubectl delete pvc {' '.join(claim.name for claim in claims)} -n {namespace}"
     return Blocker(seen, (manual(f"If you do not need that data, run:\n{command}", sentence(seen), Risk.DATA_LOSS),))

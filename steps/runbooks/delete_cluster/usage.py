@@ -25,12 +25,14 @@ class Usage:
     Attributes:
         writers: The applications' accounts that have tried to write since the cluster was made read-only.
         prepared: The XIDs of prepared XA transactions, whose rows no backup has.
+        counts_errors: Whether the primary counts errors for each account. Otherwise, `writers` is always empty.
     """
 
     topology: Topology
     sessions: Sequence[str]
     writers: Sequence[str]
     prepared: Sequence[str]
+    counts_errors: bool
 
 
 def read_usage(cluster: ClusterHandle, read_only_since: int | None) -> Usage:
@@ -44,6 +46,11 @@ def read_usage(cluster: ClusterHandle, read_only_since: int | None) -> Usage:
         refused = [user for (user,) in query(connection, _REFUSED_WRITERS, [read_only_since])]
         # Tiphys's own checks log in as root.
         writers = [user for user in refused if user != cluster.credentials.user and not is_internal(user, own_accounts)]
+        [(counts_errors,)] = query(connection, "SELECT @@performance_schema_error_size > 0")
         return Usage(
-            topology, [each for of_member in sessions for each in of_member], writers, read_prepared(connection)
+            topology=topology,
+            sessions=[each for of_member in sessions for each in of_member],
+            writers=writers,
+            prepared=read_prepared(connection),
+            counts_errors=bool(counts_errors),
         )

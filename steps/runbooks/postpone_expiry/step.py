@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from steps.cluster.model import client
 from steps.cluster.model.policy.declared import with_declared
-from steps.cluster.model.policy.expiry import TTL, expiry_of, set_expiry
+from steps.cluster.model.policy.expiry import TTL, end_expiry_of_production, end_of, expiry_of, set_expiry
 from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import Refused
 from steps.runbooks.postpone_expiry.runbook import RUNBOOK
@@ -17,7 +17,7 @@ class PostponeOutputs:
 
 @step(RUNBOOK.name)
 @target_options
-@option("--ttl", required=True, type=TTL, help="Time from now until the deletion, such as 8h.")
+@option("--ttl", required=True, type=TTL, help="Time for which the cluster is kept at least, such as 8h.")
 def postpone_expiry(namespace: str, cluster: str, ttl: str) -> PostponeOutputs:
     """Postpone the deletion of a cluster that was created with ttl. A later expiry is kept."""
     kube = client.connect(namespace)
@@ -25,6 +25,8 @@ def postpone_expiry(namespace: str, cluster: str, ttl: str) -> PostponeOutputs:
     if resource is None or resource.is_being_deleted:
         raise Refused.because([f"there is no cluster {cluster}. If it was temporary, it has expired: create it again"])
     declared = with_declared(kube, resource, strict=True)
-    if expiry_of(declared) is None:
+    end_expiry_of_production(kube, declared)
+    if (expiry := expiry_of(declared)) is None:
         raise Refused.because([f"{cluster} is permanent, so it has no expiry to postpone"])
-    return PostponeOutputs(f"{cluster} is kept. {set_expiry(kube, declared, ttl)}")
+    result = "already had more time" if expiry > end_of(ttl) else "is kept"
+    return PostponeOutputs(f"{cluster} {result}. {set_expiry(kube, declared, ttl)}")

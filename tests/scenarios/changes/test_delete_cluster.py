@@ -12,6 +12,7 @@ from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.model.credentials import root_credentials
 from steps.core.errors import StepError
+from tests.help.mysql.login import login_as
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.platform_run import UNSYNCED, wait_for
 from tests.help.scenarios.run_steps import step_of
@@ -116,6 +117,23 @@ def test_write_after_the_last_backup_stops_the_deletion(platform, deploy):
     assert refused.phase == "Failed" and "lacks 1 transaction" in refused.outputs["summary"], platform.logs(refused)
     assert is_accepted(cluster, 4)
     assert sql(cluster, "TABLE sales.orders") == [(1,), (3,), (4,)]
+
+
+@pytest.mark.variation
+def test_application_that_connects_only_to_write_stops_the_deletion(platform, deploy):
+    cluster = deploy()
+    sql(cluster, "CREATE USER app IDENTIFIED BY 'password'", "GRANT ALL ON sales.* TO app")
+    address = topology(platform, cluster.name).primary.address
+    run = start_deletion(cluster)
+    with (
+        paused_at(platform, run, "backup"),
+        pytest.raises(StepError, match="read-only"),
+        session(address, SERVER_PORT, login_as("app", "password")) as connection,
+    ):
+        query(connection, insert(2))
+    refused = platform.ended(run)
+    assert "during its last backup (app): stop its clients" in " ".join(refused.outputs["summary"].split())
+    assert refused.phase == "Failed" and is_accepted(cluster, 3)
 
 
 @pytest.mark.variation

@@ -30,7 +30,6 @@ performance_schema_events_transactions_history_long_size=10
 performance_schema_accounts_size=20
 performance_schema_hosts_size=20
 performance_schema_users_size=20
-performance_schema_error_size=0
 performance_schema_max_memory_classes=0
 performance_schema_max_table_instances=800
 performance_schema_max_table_handles=1000

@@ -11,6 +11,7 @@ from steps.cluster.destruction.deletion_record import DeletionRecord, read_recor
 from steps.cluster.locks.journal import JOURNAL_CONFIGMAP
 from steps.cluster.model.client import CLUSTER_LABEL
 from steps.cluster.model.handle import ClusterHandle
+from steps.cluster.model.labels import MASKED_ANNOTATION
 from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.model.policy.expiry import (
     EXPIRES,
@@ -20,11 +21,13 @@ from steps.cluster.model.policy.expiry import (
     expiry_of,
     set_expiry,
 )
+from steps.cluster.model.policy.masked import require_unmasked
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
 from steps.cluster.model.spec.taken_names import require_free_names
 from steps.core.errors import BadParameters, Incomplete, Refused
 from steps.runbooks.delete_cluster.step import delete_cluster
+from steps.runbooks.postpone_expiry.step import postpone_expiry
 from steps.runbooks.reap.expired_clusters import due_deletions
 from steps.runbooks.reap.outdated_records import withdraw_deletions
 from tests.help.local.apiserver import object_of
@@ -152,6 +155,29 @@ def test_declared_production_ends_the_expiry_for_good(kube):
     end_expiry_of_production(kube, with_declared(kube, cluster))
     kube.delete("configmaps", "tiphys-clusters")
     assert not due_deletions(kube.clusters(), LATER)
+
+
+@pytest.mark.parametrize("runbook", ["postpone-expiry", "delete-cluster"])
+def test_run_that_calls_a_cluster_permanent_makes_it_so(kube, runbook):
+    add_cluster(kube, ttl="1h")
+    kube.label("innodbclusters", "copy", {"tiphys.dev/environment": "production"})
+    with pytest.raises(Refused, match="permanent|production"):
+        if runbook == "delete-cluster":
+            delete(kube)
+        else:
+            postpone_expiry.call(namespace=kube.namespace, cluster="copy", ttl="8h")
+    kube.label("innodbclusters", "copy", {"tiphys.dev/environment": None})
+    assert not due_deletions(kube.clusters(), LATER)
+
+
+def test_unmasked_rows_are_refused_while_the_volumes_have_the_mark(kube):
+    cluster = add_cluster(kube)
+    kube.annotate(CLAIMS, "datadir-copy-0", {MASKED_ANNOTATION: "masks"})
+    with pytest.raises(Refused, match="still marked as masked") as caught:
+        require_unmasked(kube, cluster)
+    assert caught.value.advice[0].manual.endswith(f"pvc datadir-copy-0 -n {kube.namespace} {MASKED_ANNOTATION}-")
+    kube.annotate(CLAIMS, "datadir-copy-0", {MASKED_ANNOTATION: None})
+    require_unmasked(kube, cluster)
 
 
 def test_finalizer_of_another_tool_is_named(kube, fast_clock):

@@ -20,7 +20,7 @@ spec:
       - name: cluster
         description: Required. Name of the InnoDBCluster.
       - name: ttl
-        description: Required. Time from now until the deletion, such as 8h.
+        description: Required. Time for which the cluster is kept at least, such as 8h.
   artifactGC:
     strategy: Never
   entrypoint: postpone-expiry
