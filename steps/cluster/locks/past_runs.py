@@ -50,6 +50,10 @@ class DamagedPastRuns(Refused):
         return cls(f"{seen} {action}.", advice=[manual(f"{action}:\n{command}", seen)])
 
 
+def require_readable(cluster: Cluster) -> None:
+    _read(cluster)
+
+
 def find(kube: Kube, cluster: Cluster, workflow: str) -> PastRun | None:
     """Return the record that an earlier attempt of this run has written. Raise DamagedPastRuns if that is unknown."""
     records = _read(cluster)

@@ -21,6 +21,7 @@ WRITE = READ | {"INSERT", "UPDATE", "DELETE", "EXECUTE", "LOCK TABLES", "CREATE 
 DDL = {"CREATE", "ALTER", "DROP", "INDEX", "REFERENCES", "CREATE VIEW", "CREATE ROUTINE", "ALTER ROUTINE"}
 PRIVILEGES = {"owner": WRITE | DDL | {"EVENT", "TRIGGER"}, "write": WRITE, "read": READ}
 DEFAULT_ACCESS = "owner"
+CUSTOM_ACCESS = "custom"
 IMPORT_DEFINER = "tiphys_definer_"
 MAX_PATTERN = 64
 """Maximum length of the name of a schema in a grant, including its backslashes."""
@@ -67,7 +68,7 @@ def read_grants(connection: Connection, user: str) -> set[tuple[str, str]]:
 
 def access_of(privileges: Set[str]) -> str:
     """Return the value of `access` that gives exactly these privileges, or "custom"."""
-    return next((access for access, granted in PRIVILEGES.items() if granted == privileges), "custom")
+    return next((access for access, granted in PRIVILEGES.items() if granted == privileges), CUSTOM_ACCESS)
 
 
 def escaped(schema: str) -> str:

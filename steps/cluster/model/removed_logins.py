@@ -3,6 +3,7 @@
 from urllib.parse import parse_qsl, urlencode
 
 from steps.clients.kube.retry import retry_on_conflict
+from steps.cluster.model.application_account import CUSTOM_ACCESS, PRIVILEGES
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 
@@ -13,6 +14,11 @@ _MOST_LOGINS = 500
 def removed_logins(cluster: Cluster) -> dict[str, str]:
     """Return the former access by user name, oldest first. A login stays here if it is created again."""
     return dict(parse_qsl(cluster.annotations.get(ANNOTATION, ""), keep_blank_values=True))
+
+
+def has_damaged_removals(cluster: Cluster) -> bool:
+    """Return whether the record is damaged. Any login may then have been removed, with any access."""
+    return not set(removed_logins(cluster).values()) <= {*PRIVILEGES, CUSTOM_ACCESS}
 
 
 def record_removal(cluster: ClusterHandle, user: str, access: str) -> None:

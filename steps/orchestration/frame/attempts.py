@@ -50,7 +50,7 @@ def _has_record(change: _Change) -> bool:
     """Return whether the run uses `past_runs`. A custom workflow does not, because it may make a change twice."""
     name = change.declaration.name
     is_own_run = name in declarations() and os.environ.get(RUNBOOK) == name
-    return is_own_run and (change.declaration.cluster_lock or change.records_start) and not change.dry_run
+    return is_own_run and (change.declaration.cluster_lock or change.records_start)
 
 
 def _restore_record(change: _Change) -> str:
@@ -69,7 +69,7 @@ def _restore_record(change: _Change) -> str:
         if change.declaration.cures or change.interrupted:
             return ""
         raise
-    if record is None:
+    if record is None or change.dry_run:
         return ""
     if record.state and cluster_lock.read(resource) is None:
         lock = ClusterLock(change.workflow, record.operation, record.at, record.state)
@@ -79,7 +79,7 @@ def _restore_record(change: _Change) -> str:
 
 
 def store_record(change: _Change, state: dict[str, Any]) -> None:
-    if not _has_record(change):
+    if change.dry_run or not _has_record(change):
         return
     record = past_runs.PastRun(workflow=change.run_name, operation=change.declaration.name, state=state)
     try:

@@ -34,7 +34,7 @@ from steps.cluster.model.application_account import (
     service_host,
 )
 from steps.cluster.model.policy.expiry import end_of
-from steps.cluster.model.removed_logins import removed_logins
+from steps.cluster.model.removed_logins import has_damaged_removals, removed_logins
 from steps.cluster.model.spec.innodbcluster import new_password
 from steps.cluster.state.application_login import find_secret
 from steps.cluster.state.operator.accounts import sql_command
@@ -244,8 +244,11 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
         user = found.user
         if found.keeps_rights and found.ungranted:
             return _refusal(f"{user} has no rights on {join_names(found.ungranted)}; set access to give it some")
+        gets_default = not (self.options.access or found.keeps_rights)
+        if gets_default and has_damaged_removals(self.resource):
+            return _refusal(f"the record of removed logins is damaged, so {user} may have had less access; set access")
         former = removed_logins(self.resource).get(user, DEFAULT_ACCESS)
-        if not (self.options.access or found.keeps_rights) and former != DEFAULT_ACCESS:
+        if gets_default and former != DEFAULT_ACCESS:
             reason = f"{user} had {former} access and was removed; set access to create it again"
             if former not in PRIVILEGES:
                 return _refusal(reason)

@@ -7,6 +7,7 @@ from click.testing import CliRunner
 
 from steps.clients.kube import cordon
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.health.records import judge_records
 from steps.cluster.locks import cluster_lock, past_runs
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
@@ -117,5 +118,6 @@ def test_record_with_an_unknown_field_is_read_and_a_damaged_one_refuses(kube):
     with pytest.raises(past_runs.DamagedPastRuns) as error:
         record(kube)
     assert error.value.advice[0].manual.endswith(f"innodbcluster demo -n tiphys {past_runs.ANNOTATION}-")
+    assert [each.advice for each in judge_records(kube.cluster("demo"))] == [error.value.advice]
     kube.annotate("innodbclusters", "demo", {past_runs.ANNOTATION: None})
-    assert record(kube)
+    assert record(kube) and not judge_records(kube.cluster("demo"))

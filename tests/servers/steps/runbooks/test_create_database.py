@@ -8,6 +8,7 @@ from urllib.parse import unquote, urlsplit
 import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, query, quoted, session
+from steps.cluster.health.records import judge_records
 from steps.cluster.model.client import Kube
 from steps.cluster.model.removed_logins import ANNOTATION
 from steps.cluster.state.operator.accounts import ARCHIVER
@@ -409,6 +410,16 @@ def test_reader_that_is_postponed_too_late_does_not_return_as_an_owner(kube, def
     else:
         follow(*refused(kube, "had read access and was removed", user="analyst", ttl="16h"))
     assert grants("analyst") == before and works(login(kube, "demo-analyst-db"))
+
+
+@pytest.mark.variation
+def test_damaged_record_of_removals_gives_nobody_the_default_access(kube):
+    kube.annotate("innodbclusters", "demo", {ANNOTATION: "{broken"})
+    refused(kube, "record of removed logins is damaged", user="analyst")
+    assert "has read access" in create(user="analyst", access="read").summary
+    create(user="analyst", remove=True)
+    (finding,) = judge_records(kube.cluster("demo"))
+    assert finding.advice[0].manual.endswith(f"innodbcluster demo -n tiphys {ANNOTATION}-")
 
 
 @pytest.mark.variation
