@@ -11,7 +11,9 @@ from steps.backups.restore_role import RestoreRole
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
+from steps.cluster.model.labels import ENVIRONMENT_LABEL
 from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.model.policy.production import is_production
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.copy import without_production, without_selected_labels
 from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST, ClusterRequest
@@ -47,11 +49,24 @@ def source_for(cluster: ClusterHandle, like: str, dump: Source, backup: str, *, 
     source = read_source(cluster.kube, like, dump, backup)
     if role is RestoreRole.COPY:
         source = without_production(source)
+    elif role is RestoreRole.SUCCESSOR:
+        source = _with_present_environment(cluster.kube, source)
     takes_clients = role is not RestoreRole.COPY and cluster.kube.find_cluster(source.name) is None
     if takes_clients:
         return source
     selectors = [lookup(service, "spec", "selector") or {} for service in cluster.kube.all("services")]
     return without_selected_labels(source, cluster.name, selectors)
+
+
+def _with_present_environment(kube: Kube, source: SourceSpec) -> SourceSpec:
+    """A source may have become production after its backup."""
+    environment = present_state(kube, source.name).labels.get(ENVIRONMENT_LABEL, "")
+    return replace(source, environment=environment) if is_production({ENVIRONMENT_LABEL: environment}) else source
+
+
+def present_state(kube: Kube, name: str) -> Cluster:
+    """Return a cluster with its declared settings. If it is gone, the result has only those."""
+    return with_declared(kube, kube.find_cluster(name) or Cluster(metadata={"name": name}))
 
 
 def read_manifest(bucket: Bucket, backup: str) -> Manifest:

@@ -7,9 +7,10 @@ from steps.backups.documents import InvalidDump
 from steps.backups.like import stored_spec
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import ObjectNotFound, ObjectUnreadable
-from steps.cluster.model.client import Kube
-from steps.cluster.model.labels import ENVIRONMENT_LABEL
-from steps.cluster.model.policy.declared import read_declarations
+from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.handle import ClusterHandle
+from steps.cluster.model.labels import ENVIRONMENT_LABEL, PRODUCTION_ROWS_ANNOTATION
+from steps.cluster.model.policy.declared import read_declarations, with_declared
 from steps.cluster.model.policy.production import is_production
 from steps.cluster.model.resource import Cluster
 
@@ -39,10 +40,22 @@ def unmasked_copy(kube: Kube, bucket: Bucket, backup: str, origin: str, destinat
     return f"copy unmasked rows of {source}, which may be production data, into {destination}" if is_disclosed else ""
 
 
+def mark_production_rows(destination: ClusterHandle, bucket: Bucket, backup: Backup) -> None:
+    """Record that a cluster gets the unmasked rows of production, so that a copy of the copy needs an approval too."""
+    kube = destination.kube
+    live = kube.find_cluster(backup.cluster) if backup.namespace == kube.namespace else None
+    if (live and _has_production_rows(with_declared(kube, live))) or _says_production(bucket, backup):
+        kube.annotate(CLUSTERS, destination.name, {PRODUCTION_ROWS_ANNOTATION: backup.cluster})
+
+
+def _has_production_rows(cluster: Cluster) -> bool:
+    return is_production(cluster.labels) or PRODUCTION_ROWS_ANNOTATION in cluster.annotations
+
+
 def _discloses_local_cluster(kube: Kube, bucket: Bucket, backups: list[Backup], source: str, destination: str) -> bool:
     live = kube.find_cluster(source)
     declarations = read_declarations(kube)
-    is_labelled = is_production(declarations.apply(live or Cluster(metadata={"name": source})).labels)
+    is_labelled = _has_production_rows(declarations.apply(live or Cluster(metadata={"name": source})))
     if live and source == destination:
         if is_labelled:
             return False
@@ -63,13 +76,13 @@ def _is_backup_of(cluster: Cluster, backup: Backup) -> bool:
 
 
 def _says_production(bucket: Bucket, backup: Backup) -> bool | None:
-    """Return whether a backup's cluster was production or protected, or None if the backup does not show that."""
+    """Return whether a backup's cluster had production rows, or None if the backup does not show that."""
     try:
         spec = stored_spec(bucket, backup.name)
     except InvalidDump, ObjectNotFound, ObjectUnreadable:
         return None
     if spec is None:
         return None
-    if is_production({ENVIRONMENT_LABEL: spec.environment}):
+    if is_production({ENVIRONMENT_LABEL: spec.environment}) or PRODUCTION_ROWS_ANNOTATION in spec.annotations:
         return True
     return None if spec.labels is None else is_production(spec.labels)

@@ -11,6 +11,7 @@ lazy from markupsafe import Markup
 from steps.core.advice import CLAIMS, Advice, Risk
 from steps.core.parameters import as_text, describe
 from steps.core.runbook import declarations
+lazy from steps.core.declare import StepCommand
 lazy from steps.core.registry import find_step, steps_of
 
 UI_VARIABLE = "TIPHYS_ARGO_UI_URL"
@@ -33,7 +34,8 @@ def submit(runbook: str, reason: str, risk: Risk = Risk.NONE, /, **parameters: o
 
     values = {name.strip("_").replace("_", "-"): as_text(each) for name, each in parameters.items() if each is not None}
     steps = steps_of(runbook)
-    options = {describe(each).name: each for step in steps for each in step.params if isinstance(each, click.Option)}
+    declared = [each for step in [*_borrowed_steps(runbook), *steps] for each in step.params]
+    options = {describe(each).name: each for each in declared if isinstance(each, click.Option)}
     missing = [each.name for each in steps[0].parameters if each.default is None and each.name not in values]
     if "dry-run" in options and describe(options["dry-run"]).default == "true" and "dry-run" not in values:
         missing.append("dry-run")
@@ -49,6 +51,10 @@ def submit(runbook: str, reason: str, risk: Risk = Risk.NONE, /, **parameters: o
     return Advice(reason=reason, risk=risk, runbook=runbook, parameters=values)
 
 
+def _borrowed_steps(runbook: str) -> list[StepCommand]:
+    return [find_step(name) for name in _BORROWED_STEPS.get(runbook, ())]
+
+
 def without_defaults(runbook: str, parameters: Mapping[str, str]) -> dict[str, str]:
     """Return the parameters that a request must state, because the runbook's template has another default."""
     if runbook not in declarations():
@@ -56,7 +62,7 @@ def without_defaults(runbook: str, parameters: Mapping[str, str]) -> dict[str, s
         return dict(parameters)
 
     defaults: dict[str, str | None] = {}
-    for step in [*steps_of(runbook), *map(find_step, _BORROWED_STEPS.get(runbook, ()))]:
+    for step in [*steps_of(runbook), *_borrowed_steps(runbook)]:
         for each in step.parameters:
             defaults.setdefault(each.name, each.default)
     if defaults.get("dry-run") == "true":

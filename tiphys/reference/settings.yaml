@@ -291,6 +291,7 @@
     tiphys.dev/update-strategy: An annotation with the StatefulSet's original update strategy, during an upgrade.
     tiphys.dev/created-by: An annotation with the run whose restore created the cluster.
     tiphys.dev/masked: An annotation with the ConfigMap whose rules have [masked](copies.md) the data of a cluster or a claim.
+    tiphys.dev/production-rows: An annotation with the source of a cluster's unmasked [production rows](webhook.md#security).
     tiphys.dev/temporary: An annotation with the UID of a cluster that was created with `ttl`.
     tiphys.dev/expires: An annotation with the time after which `reap` deletes such a cluster.
     tiphys.dev/deleting: A label on volume claims, with the UID of the cluster that `delete-cluster` has deleted.

@@ -1,7 +1,7 @@
 """Checks the certificates in a cluster's Secrets, that the servers have loaded theirs, and that the CA accepts them."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 from cryptography import x509
 
@@ -102,7 +102,10 @@ def _not_loaded(stored: x509.Certificate, secret: str, servers: Sequence[Server]
 
 def _expiring(subject: str, secret: str, until: datetime) -> Iterator[Finding]:
     remaining = until - datetime.now(UTC)
-    if remaining <= CERTIFICATE_SOON:
+    if remaining <= timedelta():
+        seen = f"{subject} expired on {until:%Y-%m-%d}"
+        yield Finding(_CHECK, CRITICAL, seen, "clients that verify it cannot connect", f"renew it in Secret {secret}")
+    elif remaining <= CERTIFICATE_SOON:
         severity = CRITICAL if remaining <= CERTIFICATE_NOW else WARNING
         seen = f"{subject} is valid only until {until:%Y-%m-%d}"
         impact = "clients that verify it cannot connect after that"

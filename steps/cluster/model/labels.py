@@ -21,6 +21,9 @@ If deploy-cluster runs later in the same workflow, it treats the existing cluste
 MASKED_ANNOTATION = "tiphys.dev/masked"
 """Annotation that names the ConfigMap with whose rules the cluster's data was masked."""
 
+PRODUCTION_ROWS_ANNOTATION = "tiphys.dev/production-rows"
+"""Annotation that names the production cluster, or its copy, whose unmasked rows were restored into this one."""
+
 INTERNAL_LABEL = "tiphys.dev/internal"
 """Label that hides a template from users and from external callers."""
 TRIGGER_LABEL = "tiphys.dev/trigger"

@@ -32,6 +32,9 @@ from steps.runbooks.restore.copies import check_copy_options, check_destination
 from steps.runbooks.restore.lineage import describe_unreplayed, find_entry, find_lineage
 from steps.runbooks.restore.options import BackupSelection, NewClusterOptions
 
+_DEPLOYMENT_PARAMETERS = {"backups", "binlogs", "join-guard", "timeout-seconds"}
+"""The parameters that only the step deploy-cluster gets."""
+
 
 class BackupChoice[Options: BackupSelection]:
     """One attempt of a step that chooses a backup.
@@ -103,6 +106,7 @@ class BackupChoice[Options: BackupSelection]:
     def new_cluster_arguments(self) -> Parameters:
         """Return the run's arguments for its other steps, which advice to repeat the restore must include."""
         names = {each.name.replace("_", "-") for each in fields(NewClusterOptions)} - {"namespace", "workflow"}
+        names |= _DEPLOYMENT_PARAMETERS
         name = os.environ.get("TIPHYS_WORKFLOW")
         run = self.kube.find("workflows", name) if name else None
         arguments = without_defaults("restore", arguments_of(run or {}))

@@ -90,10 +90,11 @@ def _require_live_source(choice: BackupChoice[Any], chosen: Backup, repeat: _Rep
     limit = "It lacks any write that was not archived."
     successor = f"If {chosen.cluster} is lost, this replaces it, with its archive, safeguards and schedules. {limit}"
     copy = f"This makes a copy with the archive, but without schedules or running events. {limit}"
+    only_backup = {"backup": chosen.name, "until": NO_REPLAY}
     advice = [
         repeat(successor, risk, role=RestoreRole.SUCCESSOR.value, until=until),
         repeat(copy, risk, role=RestoreRole.COPY.value, until=until),
-        repeat(older_backup_reason(chosen), Risk.DATA_LOSS, role=RestoreRole.COPY.value, until=NO_REPLAY),
+        repeat(older_backup_reason(chosen), Risk.DATA_LOSS, role=RestoreRole.COPY.value, **only_backup),
     ]
     if source:
         advice.insert(0, check_cluster(source.name, f"The volumes of {source.name} may still have every write."))

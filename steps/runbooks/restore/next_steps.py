@@ -63,6 +63,9 @@ def conclude(
         rejected_secrets=",".join(login.secret for login in rejected if login.secret),
     )
     offer(*advice_of(cluster.name, findings))
+    if without_secret and not cluster.read().router_count:
+        reason = f"create-database needs a Router, and {cluster.name} has none."
+        offer(submit("scale-cluster", reason, cluster=cluster.name, routers=1))
     offer(*(_secret_advice(cluster.name, login, restored) for login in without_secret))
     offer(*_unlock_advice(cluster, primary, locked, restored))
     offer(*_event_advice(cluster, primary, outputs))

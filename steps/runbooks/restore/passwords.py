@@ -4,6 +4,7 @@ A backup can have passwords that have since leaked, and logins that have since b
 present state, but only in the namespace in which they were created.
 """
 
+import secrets
 from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
@@ -52,6 +53,7 @@ class _Decision:
 
     password: str = field(default="", repr=False)
     must_lock: bool = False
+    is_withheld: bool = False
 
 
 class RestoredLogins:
@@ -60,13 +62,18 @@ class RestoredLogins:
     Attributes:
         is_from_elsewhere: Whether the Secrets of the backup's logins were never in this namespace.
         locked: The restored logins that are locked, after `settle`.
+        withheld: The restored logins that did not get the password in their Secret, after `settle`.
     """
 
-    def __init__(self, cluster: ClusterHandle, role: RestoreRole, *, is_from_elsewhere: bool) -> None:
+    def __init__(
+        self, cluster: ClusterHandle, role: RestoreRole, *, is_from_elsewhere: bool, backup_end: datetime | None = None
+    ) -> None:
         self._cluster = cluster
         self._role = role
+        self._backup_end = backup_end
         self.is_from_elsewhere = is_from_elsewhere
         self.locked: list[str] = []
+        self.withheld: list[str] = []
 
     def adapt(self, plan: RestorePlan) -> RestorePlan:
         """Return the plan with the decisions in its accounts, so that they also hold if the restore never ends."""
@@ -94,15 +101,19 @@ class RestoredLogins:
         if changed:
             log("passwords-replaced", users=changed)
         self.locked = [user for user, account in accounts.items() if account.is_locked or decisions[user].must_lock]
+        self.withheld = [user for user in accounts if decisions[user].is_withheld]
 
     def describe(self) -> str:
         """Return the sentences for the summary, or an empty string."""
-        if not self.locked:
-            return ""
-        return (
-            f"These logins are locked: {join_names(self.locked)}. One without a Secret may have been removed after the "
-            "backup; create-database unlocks it with a new password. See the output next."
-        )
+        sentences = []
+        if self.locked:
+            sentences.append(f"These logins are locked: {join_names(self.locked)}. See the output next.")
+        if self.withheld:
+            sentences.append(
+                f"These logins have no usable password: {join_names(self.withheld)}. Their Secrets are newer than the "
+                "backup, which may give them rights that they have since lost. Review their grants first."
+            )
+        return " ".join(sentences)
 
     def was_removed(self, user: str, account: Account) -> bool:
         """Return whether a login without a Secret of its own is known to have ended."""
@@ -120,14 +131,28 @@ class RestoredLogins:
         return removed_logins(self._cluster.read())
 
     def _decide(self, user: str, account: Account) -> _Decision:
-        if password := _password_in(find_secret(self._cluster, user, account.secret)):
-            return _Decision(password)
+        if decision := self._follow(find_secret(self._cluster, user, account.secret), account):
+            return decision
         if self.was_removed(user, account):
             return _Decision(must_lock=True)
-        if password := _password_in(self._source_secret(user, account)):
-            return _Decision(password)
+        if decision := self._follow(self._source_secret(user, account), account):
+            return decision
         takes_over_clients = self._role is RestoreRole.SUCCESSOR and self.is_from_elsewhere
         return _Decision(must_lock=not takes_over_clients)
+
+    def _follow(self, secret: Object | None, account: Account) -> _Decision | None:
+        """Return what follows from a Secret, or None if it has no password.
+
+        Access is lowered by removing a login and creating it again, which makes a new Secret. Its password must not
+        open the account in the backup, which has the former rights.
+        """
+        if secret is None or not (password := _password_in(secret)):
+            return None
+        is_newer = self._backup_end is not None and Meta(secret).created_at > self._backup_end
+        decision = _Decision(password)
+        if is_newer and not self.is_from_elsewhere and _is_outdated(account, decision):
+            return _Decision(secrets.token_urlsafe(), is_withheld=True)
+        return decision
 
     def _source_secret(self, user: str, account: Account) -> Object | None:
         """Return the Secret that an account had on its source cluster, if that Secret is here."""
@@ -137,8 +162,8 @@ class RestoredLogins:
         return secret if Meta(secret).annotations.get(ACCOUNT, "").partition("/")[2] == user else None
 
 
-def _password_in(secret: Object | None) -> str:
-    if secret is None or UNFINISHED in Meta(secret).annotations:
+def _password_in(secret: Object) -> str:
+    if UNFINISHED in Meta(secret).annotations:
         return ""
     return decode_secret(secret).get("password", "")
 

@@ -1,12 +1,14 @@
 """Gives a successor the safeguards and schedules of its source."""
 
 from steps.backups.catalog.model import Backup
-from steps.backups.like import stored_spec
+from steps.backups.like import present_state, stored_spec
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.model import removed_logins
 from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL
 from steps.cluster.model.policy.declaration import DOMAIN, DRILLS
 from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.model.spec.source import SourceSpec
 from steps.core.advice import offer
 from steps.core.log import log
 from steps.core.submission import submit
@@ -26,9 +28,13 @@ def inherit_safeguards(kube: Kube, bucket: Bucket, name: str, backup: Backup, *,
     # Archiving may have begun after the backup.
     labels = {BINLOGS_LABEL: "on"} if has_replayed else {}
     annotations = {SUCCEEDS_ANNOTATION: backup.cluster}
-    if source:
-        labels |= {key: value for key, value in (source.labels or {}).items() if key not in _NEED_CONSENT}
-        annotations |= source.annotations
+    # The source's InnoDBCluster or declaration can outlast its data, and has the changes since the backup.
+    present = present_state(kube, backup.cluster) if backup.namespace == kube.namespace else None
+    for spec in filter(None, [source, present and SourceSpec.of(present)]):
+        labels |= {key: value for key, value in (spec.labels or {}).items() if key not in _NEED_CONSENT}
+        annotations |= spec.annotations
+    if present and (removed := present.annotations.get(removed_logins.ANNOTATION)):
+        annotations[removed_logins.ANNOTATION] = removed
     cluster = with_declared(kube, kube.cluster(name))
     added = {
         "labels": {key: value for key, value in labels.items() if key not in cluster.labels},

@@ -30,6 +30,7 @@ from steps.backups.loading.unlogged import IsAlone, never_alone
 from steps.backups.masking.key import mask_key
 from steps.backups.masking.known_columns import remember_columns
 from steps.backups.physical.seeding.choice import FINISHED_ANNOTATION, unfinished_backup
+from steps.backups.production_rows import mark_production_rows
 from steps.backups.recovery.run import begun_backup, recover
 from steps.backups.recovery.source_cluster import find_source
 from steps.backups.recovery.uncertain_accounts import LiveValue
@@ -218,6 +219,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         is_alone = self._alone_check() if servers > 1 else never_alone
         self._check_space()
         self._record_masking()
+        self._record_production_rows()
         if self.cloned and self.resource:
             self._settle_logins()
             outputs = self._replay(partial(finish_clone, cluster=self.resource), never_alone)
@@ -240,7 +242,8 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
     @cached_property
     def _logins(self) -> RestoredLogins:
         is_foreign = is_from_elsewhere(self.kube, self.entry) if self.entry else bool(self.location.parameters)
-        return RestoredLogins(self.handle, self.lineage.role, is_from_elsewhere=is_foreign)
+        backup_end = self.entry.end if self.entry else None
+        return RestoredLogins(self.handle, self.lineage.role, is_from_elsewhere=is_foreign, backup_end=backup_end)
 
     def _with_logins(self, plan: RestorePlan) -> RestorePlan:
         return plan if self._is_scratch else self._logins.adapt(plan)
@@ -258,6 +261,10 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
             # The UID fails the patch if the cluster that was examined has been replaced.
             metadata = {"uid": self.resource.uid, "annotations": {MASKED_ANNOTATION: self.mark}}
             copy_marks(self.kube, [self.kube.patch_cluster(self.cluster, {"metadata": metadata})])
+
+    def _record_production_rows(self) -> None:
+        if self.entry and not (self.mark or self._is_scratch) and self.lineage.role is not RestoreRole.SOURCE:
+            mark_production_rows(self.handle, self.bucket, self.entry)
 
     def _finish(self, outputs: RestoreOutputs) -> RestoreResult:
         """End the restore of a cluster that has all of its data, and return the result."""

@@ -29,7 +29,7 @@ _STATE = re.compile(
     r"|restore(-servers|-time-zone|d-by|d-passwords)?|succeeds|physical-backup|recovery-channel-removed|requested-at"
     r"|enabled-events|run-history|local-dump|different-rows|bootstrap|rebooted-at|workflow|cluster|part|given"
     r"|comparison-progress|site-role|standby-status|unconfigured-\d+|rejoin-failed|past-runs|verified-stages"
-    r"|temporary|expires|masked|removed-logins"
+    r"|temporary|expires|masked|removed-logins|production-rows"
 )
 """The names of the keys in which Tiphys records its own state on an InnoDBCluster."""
 

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from steps.cluster.model.labels import ENVIRONMENT_LABEL
+from steps.cluster.model.labels import ENVIRONMENT_LABEL, PRODUCTION_ROWS_ANNOTATION
 from steps.cluster.model.policy.declaration import DOMAIN, LABELS
 from steps.cluster.model.policy.masked import masking_rules
 from steps.cluster.model.resource import Cluster
@@ -31,9 +31,8 @@ All other fields are dropped, including any that a future operator version adds.
 _NEVER_MISSED = ("secretName", "initDB", "baseServerId")
 """Spec fields that are silently left out of a copy, because each cluster needs its own values for them."""
 
-_ANNOTATIONS = tuple(
-    DOMAIN + name for name in ("backup", "weekly-backup", "backup-schedule", "archive-binlogs", "prune-backups")
-)
+_SCHEDULES = ("backup", "weekly-backup", "backup-schedule", "archive-binlogs", "prune-backups")
+_ANNOTATIONS = (*(DOMAIN + name for name in _SCHEDULES), PRODUCTION_ROWS_ANNOTATION)
 """The annotations that are recorded. The others change a cluster or name another site, so a bucket must not set them.
 
 The label `backups` also enables pruning, so it must not return without the retention rules.
@@ -59,7 +58,7 @@ class SourceSpec:
         drills: "allowed" or "forbidden".
         omitted: Paths of the source cluster's fields and values that were left out of `spec`.
         labels: Its labels that configure Tiphys, or None if an older backup did not record them.
-        annotations: Its annotations that configure backups and archiving.
+        annotations: Its annotations that configure backups and archiving, or say that it has production rows.
         secret: Name of its root Secret, or empty if it is unknown.
         base_server_id: The server_id of its first pod, or None if an older backup did not record it.
         masked: Name of the rules that have masked its data, or empty. This belongs to the data, so `like` omits it.

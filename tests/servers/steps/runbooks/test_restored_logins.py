@@ -2,7 +2,7 @@
 
 import shlex
 from dataclasses import replace
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -18,6 +18,7 @@ from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.removed_logins import ANNOTATION
 from steps.cluster.state.waiting import read_cluster
 from steps.core import advice
+from steps.core.timestamps import format_time
 from steps.runbooks.restore import passwords
 from steps.runbooks.restore import step as restore_step
 from steps.runbooks.restore.next_steps import conclude
@@ -248,3 +249,20 @@ def test_login_of_an_excluded_schema_gets_its_secret_and_can_be_unlocked(group, 
     assert outputs.rejected_secrets == "demo-cache-db"
     run_printed_sql(group[0], unlock)
     assert can_log_in(group[0].address, login(kube, "demo-cache-db"))
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("owner", ["demo/shop", "source/shop"])
+def test_password_of_a_lowered_login_does_not_open_its_former_rights(group, kube, bucket, monkeypatch, owner):
+    as_owner, name = login(kube), backup(kube, bucket)
+    run("create-database", database="shop", remove=True)
+    later = format_time(datetime.now(UTC) + timedelta(minutes=1))
+    monkeypatch.setattr("tiphys.local.apiserver.metadata.now", lambda: later)
+    run("create-database", database="shop", user="shop", access="read")
+    as_reader = login(kube)
+    kube.annotate("secrets", SECRET, {ACCOUNT: owner})
+    forget_removals(kube)
+    sql(group[0], "DROP SCHEMA shop", "DROP USER shop")
+    outputs, _ = run("restore", backup=name)
+    assert "These logins have no usable password: shop." in outputs.summary
+    assert [can_log_in(group[0].address, each) for each in (as_owner, as_reader)] == [False, False]

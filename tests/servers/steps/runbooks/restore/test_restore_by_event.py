@@ -4,7 +4,7 @@ import pytest
 
 from steps.backups.dump_format.manifest import Manifest
 from steps.backups.production_rows import unmasked_copy
-from steps.cluster.model.labels import TRIGGER_LABEL
+from steps.cluster.model.labels import PRODUCTION_ROWS_ANNOTATION, TRIGGER_LABEL
 from steps.cluster.model.policy import protection
 from steps.cluster.model.policy.declaration import ENVIRONMENT, PROTECTED
 from steps.cluster.model.resource import Cluster
@@ -130,6 +130,16 @@ def test_backups_decide_if_the_source_is_gone(shop, kube):
     record(shop, PRODUCTION, namespace="another")
     assert hazard(kube, shop, backup=shop.first)
     assert hazard(kube, shop, backup="dump-of-another-tool")
+
+
+@pytest.mark.variation
+def test_copy_of_a_copy_of_production_asks_also_when_the_first_is_gone(shop, kube):
+    record(shop, {})
+    kube.annotate("innodbclusters", shop.name, {PRODUCTION_ROWS_ANNOTATION: "orders"})
+    assert hazard(kube, shop) and not hazard(kube, shop, destination=shop.name)
+    record(shop, {}, cluster_spec=SourceSpec.of(kube.cluster(shop.name)).to_json())
+    kube.delete("innodbclusters", shop.name)
+    assert hazard(kube, shop)
 
 
 @pytest.mark.variation

@@ -6,7 +6,10 @@ from uuid import uuid4
 
 import pytest
 
+from steps.cluster.model import removed_logins
 from steps.cluster.model.client import CLUSTER_LABEL
+from steps.cluster.model.labels import PRODUCTION_ROWS_ANNOTATION
+from steps.cluster.model.policy.declaration import ENVIRONMENT, PROTECTED
 from steps.core.advice import Risk, ranked
 from steps.core.errors import Refused
 from steps.core.timestamps import format_time
@@ -230,6 +233,36 @@ def test_new_cluster_of_a_lost_source_needs_a_role(shop, kube, creation_time, ca
         ("copy", True),
         ("copy", False),
     ]
+
+
+@pytest.mark.variation
+@pytest.mark.usefixtures("archived")
+def test_choices_keep_the_parameters_of_the_deployment_and_name_the_backup(shop, kube):
+    given = {"backups": "on", "binlogs": "on", "join-guard": "off"}
+    spec = {"arguments": {"parameters": [{"name": name, "value": value} for name, value in given.items()]}}
+    kube.create("workflows", object_of("Workflow", "restore-1", "argoproj.io/v1alpha1", spec=spec))
+    lose_server(kube, shop)
+    _, *choices = refusal(find_backup, shop, *into("new", shop)).advice
+    assert [each.parameters.items() >= given.items() for each in choices] == [True] * 3
+    assert choices[-1].parameters["backup"] == shop.first
+
+
+@pytest.mark.variation
+def test_successor_gets_what_its_source_received_after_the_backup(shop, kube, empty):
+    name, _ = empty
+    kube.label("innodbclusters", shop.name, {PROTECTED: "on"})
+    kube.annotate("innodbclusters", shop.name, {removed_logins.ANNOTATION: "analyst=read"})
+    step(restore, shop, *into(name, shop), "role=successor", "until=backup")
+    successor = kube.cluster(name)
+    assert successor.labels[PROTECTED] == "on" and removed_logins.removed_logins(successor) == {"analyst": "read"}
+
+
+@pytest.mark.variation
+def test_unmasked_copy_of_production_records_that(shop, kube, empty):
+    name, _ = empty
+    kube.label("innodbclusters", shop.name, {ENVIRONMENT: "production"})
+    step(restore, shop, *into(name, shop), "role=copy")
+    assert kube.cluster(name).annotations[PRODUCTION_ROWS_ANNOTATION] == shop.name
 
 
 @pytest.mark.variation

@@ -204,6 +204,13 @@ def test_only_the_replacement_of_a_lost_cluster_is_a_successor(kube, back_up, mo
 
 
 @pytest.mark.variation
+def test_successor_is_production_if_its_source_became_that_after_the_backup(kube, back_up):
+    back_up(new_cluster("shop", ClusterRequest(1, 0)))
+    kube.create("innodbclusters", new_cluster("shop", ClusterRequest(1, 0, environment="production")))
+    assert deploy(kube, role="successor").labels[ENVIRONMENT_LABEL] == "production"
+
+
+@pytest.mark.variation
 def test_copy_is_not_production_and_gets_no_label_that_a_service_selects(kube, back_up):
     source = new_cluster("shop", ClusterRequest(1, 0, environment="production"))
     source.spec["podLabels"] = {"database": "orders", "team": "sales"}
