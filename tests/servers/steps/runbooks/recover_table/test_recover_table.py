@@ -142,6 +142,7 @@ def preflight(shop, monkeypatch):
     """A function that runs the preflight step against the live server."""
     kube = SimpleNamespace(
         namespace="tiphys",
+        all=lambda *_: [],
         find=lambda *_: None,
         find_cluster=lambda _: None,
         cluster=lambda name: Cluster(metadata={"name": name}),
