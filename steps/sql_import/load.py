@@ -22,6 +22,7 @@ from steps.backups.swap.old_rows import describe_old_rows
 from steps.backups.swap.rename import Guard
 from steps.backups.swap.replace import discard, replace_tables
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, unquoted
+from steps.clients.mysql.version import version_or_zero
 from steps.cluster.destruction.gate import drop_if_empty
 from steps.cluster.state.function_calls import missing_call_warnings
 from steps.cluster.state.restores.scope import Scope, read_existing_objects
@@ -197,8 +198,6 @@ def _check_file(file: StoredFile, target: Target, request: Request) -> Result:
         if request.time_zone:
             _require_time_zone(connection, request.time_zone)
         ((version, fold, mode),) = query(connection, "SELECT VERSION(), @@lower_case_table_names, @@global.sql_mode")
-        major, minor, patch = map(int, re.findall(r"\d+", version)[:3])
-        number = major * 10000 + minor * 100 + patch
         schema = unquoted(request.schema) if re.fullmatch(QUOTED_NAME, request.schema) else request.schema
         schema = schema.lower() if fold else schema
         statements, live = _statements(file, "check", mode), frozenset(list_objects(connection))
@@ -208,7 +207,7 @@ def _check_file(file: StoredFile, target: Target, request: Request) -> Result:
             request.invisible_key,
             accounts,
             definer,
-            number,
+            version_or_zero(version).number,
             bool(fold),
             mode,
             live,

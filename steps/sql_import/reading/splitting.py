@@ -8,7 +8,7 @@ from functools import cache
 from steps.sql_import.reading.model import MAX_DEFINITION_BYTES, MIB, BadFile, FileContents, Options, RawStatement
 from steps.sql_import.reading.repetition import zero_or_more
 from steps.sql_import.reading.rows import INSERT_HEAD, MAX_ROWS_BYTES, has_only_literals
-from steps.sql_import.reading.text import BLOCK_COMMENT, LINE_COMMENT, Text, quoted_pattern, resolved
+from steps.sql_import.reading.text import BLOCK_COMMENT, LINE_COMMENT, VERSIONED_COMMENT, Text, quoted_pattern, resolved
 from steps.sql_import.reading.variables import Variables
 
 MAX_STATEMENT_BYTES = 24 * MIB
@@ -48,7 +48,7 @@ _TRAILERS = [
 def _body(delimiter: bytes, quoting: int) -> re.Pattern[bytes]:
     """Return a pattern that stops at the delimiter, at a backslash, or at a string or comment that is incomplete."""
     plain = rb"[^'\"`/#\\%b-]++" % re.escape(delimiter[:1])
-    other = rb"%b|%b|/\*!(?!\d{6})|(?!/\*)[^'\"`\\]" % (LINE_COMMENT, BLOCK_COMMENT)
+    other = rb"%b|%b|%b|(?!/\*)[^'\"`\\]" % (LINE_COMMENT, BLOCK_COMMENT, VERSIONED_COMMENT)
     other_unless_delimiter = rb"(?!%b)(?:%b)" % (re.escape(delimiter), other)
     return re.compile(zero_or_more(plain, quoted_pattern(quoting), other_unless_delimiter), re.DOTALL)
 

@@ -15,8 +15,12 @@ CODECS = dict.fromkeys(("utf8mb4", "utf8mb3", "utf8", "ascii", "binary"), "utf-8
 }
 """The supported client character sets. In others, such as sjis, a character can contain the byte of a backslash."""
 LINE_COMMENT = rb"(?:#|--(?=[\x00-\x20\x7f]))[^\n]*+"
-BLOCK_COMMENT = rb"/\*(?!!(?!\d{6})).*?\*/"
-"""A comment that MySQL does not execute. That includes MariaDB's, which begin with M! or have six digits."""
+_MARIADB_VERSION = rb"1\d{5}|999999"
+"""MariaDB's releases from 10.0 on, and the number with which its dumps turn on the client's sandbox mode."""
+VERSIONED_COMMENT = rb"/\*!(?!%b)" % _MARIADB_VERSION
+"""The start of a comment that MySQL executes from a certain version on."""
+BLOCK_COMMENT = rb"(?!%b)/\*.*?\*/" % VERSIONED_COMMENT
+"""A comment that is never executed. That includes MariaDB's."""
 
 
 def quoted_pattern(quoting: int) -> bytes:
@@ -31,7 +35,8 @@ def quoted_pattern(quoting: int) -> bytes:
 def _parts(quoting: int) -> re.Pattern[bytes]:
     plain = one_or_more(rb"[^'\"`/*#-]++", quoted_pattern(quoting), rb"-(?!-)")
     comment = LINE_COMMENT + b"|" + BLOCK_COMMENT
-    return re.compile(rb"%b|(?P<comment>%b)|(?P<open>/\*!(?P<version>\d{5})?)|\*/|." % (plain, comment), re.DOTALL)
+    opening = rb"/\*!(?P<version>\d{6}(?=\s)|\d{5})?"  # MySQL reads a sixth digit only if a space follows.
+    return re.compile(rb"%b|(?P<comment>%b)|(?P<open>%b)|\*/|." % (plain, comment, opening), re.DOTALL)
 
 
 def resolved(sql: bytes, quoting: int, server_version: int, keep_comments: bool = False) -> bytes:
