@@ -13,10 +13,9 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # The operator that `make cluster` installs supports MySQL up to 9.3.0.
         include:
-          - {tier: main, versions: 8.4.3, delegation: "no"}
-          - {tier: full, versions: 9.3.0, delegation: "yes"}
+          - {tier: main, versions: 8.4.13, delegation: "no"}
+          - {tier: full, versions: 9.7.4, delegation: "yes"}
     runs-on: ubuntu-24.04
     timeout-minutes: 350
     steps:

@@ -165,6 +165,7 @@ def install(  # noqa: C901
         bus,
         credentials,
         existing,
+        operator_record,
         order,
         pack,
         plan,
@@ -207,6 +208,7 @@ def install(  # noqa: C901
     objects = loaded.objects
     restart_for_new_keys(objects, s3)
     bus.keep_stream_config(kube, objects)
+    operator_record.record_operator(kube, objects)
     s3_secrets = credentials.s3_objects(s3, options.own_repository) if s3 else []
     if not skip_checks:
         _check_cluster(kube, found, objects, s3, then_wait and not (dry_run or diff))

@@ -18,6 +18,8 @@ OPTIONAL_SETTINGS = (
     "retired-backup-key",
     "report-retention-days",
     "artifact-secret",
+    "mysql-version",
+    "operator-version",
 )
 """Settings that the schema allows even if no manifest refers to them."""
 

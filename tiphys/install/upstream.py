@@ -53,13 +53,14 @@ _OPEN_TEMPLATES = (
     "Argo Server shows templates without a valid token (CVE-2026-28229), and podSpecPatch bypasses "
     "templateReferencing (CVE-2026-31892)"
 )
+_OPEN_ARCHIVE = "a user who may list one namespace can list the archived runs of all others"
 _LOST_LOCKS = "a restart of the controller releases the locks of running runbooks (argoproj/argo-workflows#16160)"
 _LOST_SLOT = "a slot is lost if its ConfigMap cannot be read when a run ends (argoproj/argo-workflows#16405)"
 
 WORKFLOWS = Upstream(
     name="Argo Workflows",
     check_prefix="workflows",
-    version="v4.1.2",
+    version="v4.1.8",
     oldest=(3, 7),
     namespace="argo",
     images=("workflow-controller",),
@@ -69,7 +70,7 @@ WORKFLOWS = Upstream(
     install_commands=(
         "kubectl create namespace argo",
         "kubectl apply --server-side -n argo -f "
-        "https://github.com/argoproj/argo-workflows/releases/download/v4.1.2/install.yaml",
+        "https://github.com/argoproj/argo-workflows/releases/download/v4.1.8/install.yaml",
     ),
     problems=(
         KnownProblem((3, 7, 0), (3, 7, 7), "a step whose pod fails before its containers end can count as succeeded"),
@@ -81,12 +82,13 @@ WORKFLOWS = Upstream(
         KnownProblem((4, 0, 0), (4, 0, 6), _LOST_LOCKS, is_fatal=True),
         KnownProblem((3, 7, 0), (3, 7, 17), _LOST_SLOT),
         KnownProblem((4, 0, 0), (4, 0, 8), _LOST_SLOT),
+        KnownProblem((4, 1, 0), (4, 1, 4), _OPEN_ARCHIVE),
     ),
 )
 EVENTS = Upstream(
     name="Argo Events",
     check_prefix="events",
-    version="v1.9.11",
+    version="v1.9.14",
     # The first version whose Sensors support dlqTrigger (pkg/apis/events/v1alpha1/sensor_types.go).
     oldest=(1, 9, 3),
     namespace="argo-events",
@@ -97,7 +99,7 @@ EVENTS = Upstream(
     install_commands=(
         "kubectl create namespace argo-events",
         "kubectl apply --server-side -f "
-        "https://raw.githubusercontent.com/argoproj/argo-events/v1.9.11/manifests/install.yaml",
+        "https://raw.githubusercontent.com/argoproj/argo-events/v1.9.14/manifests/install.yaml",
     ),
     lacked="an event that cannot start a run is lost without a dead letter",
     problems=(
@@ -107,7 +109,7 @@ EVENTS = Upstream(
 MYSQL = Upstream(
     name="MySQL Operator",
     check_prefix="operator",
-    version="9.3.0-2.2.4",
+    version="26.10.0-2.3.2",
     oldest=(8, 4),
     namespace="mysql-operator",
     images=("community-operator", "enterprise-operator", "mysql-operator"),
@@ -115,9 +117,9 @@ MYSQL = Upstream(
     api="mysql.oracle.com/v2",
     kinds=("InnoDBCluster", "MySQLBackup"),
     install_commands=(
-        "kubectl apply -f https://raw.githubusercontent.com/mysql/mysql-operator/9.3.0-2.2.4/deploy/deploy-crds.yaml",
+        "kubectl apply -f https://raw.githubusercontent.com/mysql/mysql-operator/26.10.0-2.3.2/deploy/deploy-crds.yaml",
         "kubectl apply -f "
-        "https://raw.githubusercontent.com/mysql/mysql-operator/9.3.0-2.2.4/deploy/deploy-operator.yaml",
+        "https://raw.githubusercontent.com/mysql/mysql-operator/26.10.0-2.3.2/deploy/deploy-operator.yaml",
     ),
 )
 ALL = (WORKFLOWS, EVENTS, MYSQL)

@@ -70,6 +70,9 @@
     auto-repair: The same switch for [automatic repairs](advice.md#automatic-repairs).
     max-concurrent-runs: The number of [slots](safety.md#locks) for work across all clusters.
     max-concurrent-dry-runs: The number of slots for dry runs.
+    mysql-version: The [version](deploy.md#versions) or LTS series of a new cluster for which nothing else names one.
+    operator-version: >-
+      The tag of the operator's image, which limits that version. `tiphys install` sets it, if it can see the operator.
     require-encryption: >-
       `on` [refuses unencrypted data](backups.md#require-encryption) even before a key has been used. An invalid value
       counts as `on`.

@@ -564,7 +564,7 @@ spec:
             local t = {
             {alphabet='a-z0-9%-',first='a-z',last='a-z0-9',longest=28,pattern='at most 28 characters (lowercase letters, digits and \'-\'), for example orders-db'},
             {alphabet='a-z0-9%.%-',first='a-z0-9',last='a-z0-9',longest=63,pattern='at most 63 characters (lowercase letters, digits and \'.\' \'-\'), for example orders-db-0'},
-            {alphabet='0-9%.',first='0-9',last='0-9',form='version',series={'9.7'},longest=12,pattern='at most 12 characters (digits and \'.\'), for example 9.7.4'},
+            {alphabet='0-9%.',first='0-9',last='0-9',form='version',series={'8.4','9.7'},longest=20,pattern='at most 20 characters (digits and \'.\'), for example 9.7.4'},
             {alphabet='0-9A-Za-z%.',first='1-9',last='0-9A-Za-z',form='size',longest=16,pattern='at most 16 characters (digits, letters and \'.\'), for example 5Gi'},
             {alphabet='0-9A-Za-z%.% ',first='0-9%.',last='0-9A-Za-z%.% ',longest=16,pattern='at most 16 characters (digits, letters, spaces and \'.\'), for example 500m'},
             {alphabet='0-9%.kKMGTPi',first='0-9',last='0-9%.kKMGTPi',form='size',longest=20,pattern='at most 20 characters (digits and \'.\' \'k\' \'K\' \'M\' \'G\' \'T\' \'P\' \'i\'), for example 4Gi'},

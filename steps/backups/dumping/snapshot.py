@@ -33,6 +33,7 @@ from steps.backups.dumping.write_pause import NewSession, try_in_write_pause
 from steps.clients.mysql.connection import Connection, Credentials, query, session
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.held_gtids import executed
+from steps.clients.mysql.version import version_or_zero
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.polling import poll
@@ -248,8 +249,8 @@ def has_exact_log_status(version: str) -> bool:
     It does in 8.0.44, 9.6.0 and 9.7.4 (`wait_for_prep_xids` in sql/log_resource.cc), but not in 8.4 or 9.0.
     No version waits for the second phase of an XA transaction.
     """
-    number = tuple(int(part) for part in re.findall(r"\d+", version)[:3])
-    return number >= (9, 6) or (8, 0, 44) <= number < (8, 1)
+    server = version_or_zero(version)
+    return server.series >= (9, 6) or (server.series == (8, 0) and server.patch >= 44)
 
 
 def _read_log_status(control: Connection) -> LogStatus:

@@ -12,6 +12,7 @@ from steps.backups.physical import protocol
 from steps.backups.physical.frames import object_name
 from steps.backups.physical.protocol import Block, DataFile, Stage
 from steps.backups.physical.stored import DDL, DROPPED, FILES, DataObject, PhysicalBackup
+from steps.clients.mysql.version import version_or_zero
 from steps.core.errors import Refused, StepError
 
 _STAGES = (Stage.FILE_COPY, Stage.PAGE_COPY, Stage.REDO_COPY)
@@ -196,8 +197,7 @@ def _first_page(file: _File, page_size: int, version: str) -> bytearray:
     Crash recovery rebuilds the rest of the page from the redo log.
     """
     page = bytearray(file.page_size(page_size))
-    major, minor, patch = map(int, version.partition("-")[0].split("."))
-    struct.pack_into(">II", page, 8, major * 10000 + minor * 100 + patch, 1)
+    struct.pack_into(">II", page, 8, version_or_zero(version).number, 1)
     struct.pack_into(">II", page, 34, file.space, file.space)
     struct.pack_into(">I", page, 54, file.space_flags)
     if file.space_flags >> 1 & 15:  # InnoDB uses a different checksum formula for ROW_FORMAT=COMPRESSED pages.

@@ -1,7 +1,6 @@
 """Runs a restore: checks the preconditions, runs each phase, and rolls back after a permanent failure."""
 
 import dataclasses
-import re
 import time
 import uuid
 from collections.abc import Sequence
@@ -29,6 +28,7 @@ from steps.backups.swap.old_rows import describe_old_rows
 from steps.backups.swap.replace import Hooks, discard, replace_tables
 from steps.backups.swap.short_locks import with_short_locks
 from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.version import series_of
 from steps.cluster.destruction.gate import Schemas, destroy
 from steps.cluster.destruction.proofs import Masked
 from steps.cluster.state.restores.scope import ExistingObjects, read_existing_objects
@@ -290,13 +290,7 @@ def check_server(connection: Connection, plan: RestorePlan) -> None:
 
 def is_older(version: str, plan: RestorePlan) -> bool:
     """Return whether `version` belongs to an older release series than the server that the dump is from."""
-    return release_of(plan.instance.server_version) > release_of(version)
-
-
-def release_of(version: str) -> tuple[int, int]:
-    """Return the major and minor number of a MySQL version, or (0, 0) if it cannot be parsed."""
-    found = re.match(r"(\d+)\.(\d+)", version)
-    return (int(found.group(1)), int(found.group(2))) if found else (0, 0)
+    return series_of(plan.instance.server_version) > series_of(version)
 
 
 def check_empty(connection: Connection, plan: RestorePlan, invisible_key: bool) -> None:

@@ -41,16 +41,10 @@ from steps.cluster.model.labels import SCRATCH_LABEL as LABEL
 from steps.cluster.model.operator.data_volumes import grown_size, spec_with_size
 from steps.cluster.model.operator.foreign_workloads import deletion_hazard
 from steps.cluster.model.policy.masked import add_mark
+from steps.cluster.model.releases import version_for
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.build import with_layers
-from steps.cluster.model.spec.innodbcluster import (
-    ClusterRequest,
-    new_cluster,
-    new_password,
-    root_secret,
-    secret_name,
-    version_for,
-)
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret, secret_name
 from steps.cluster.model.spec.merge import merge_specs
 from steps.cluster.model.spec.profiles import Profiles
 from steps.cluster.model.spec.quota import fit_quota
@@ -155,7 +149,8 @@ def scratch_cluster(
     """
     request = ClusterRequest(servers=order.servers, routers=0, environment="test", drills="forbidden")
     resource = new_cluster(name, request)
-    version = version_for(order.server_version)
+    recorded = json.loads(order.cluster_spec or "{}")
+    version = version_for(order.server_version, recorded)
     resource["spec"].update({"version": version} if version else {})
     model = SourceSpec.of(Cluster({"metadata": {"name": order.cluster}, **source})) if source else stored
     copied = scratch_fields(model, name) if model else {}
@@ -177,7 +172,7 @@ def scratch_cluster(
         DRILLS_LABEL: "forbidden",
     }
     metadata["annotations"] = {REQUESTED: now()}
-    add_mark(resource, mark_in(json.loads(order.cluster_spec or "{}")))
+    add_mark(resource, mark_in(recorded))
     if owner:
         metadata["ownerReferences"] = [owner]
     defer_time_zone(resource)

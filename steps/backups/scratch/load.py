@@ -23,7 +23,7 @@ from steps.clients.mysql.option_file import settings_of
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.handle import ClusterHandle
-from steps.cluster.model.spec.innodbcluster import version_for
+from steps.cluster.model.releases import version_for
 from steps.cluster.state.restores.recovery import read_recovery
 from steps.core.errors import StepError, TimedOut
 from steps.core.registry import find_step
@@ -56,7 +56,7 @@ def clone_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> None
             spec, manifest = resource["spec"], backup.manifest
             # Match the MySQL version and settings to the backup, because the source cluster may have been reconfigured.
             if version_problems(manifest.server_version, spec.get("version", "")):
-                spec["version"] = version_for(manifest.server_version)
+                spec["version"] = version_for(manifest.server_version, manifest.cluster_spec)
             mycnf = spec.get("mycnf", "")
             settings = added_settings(manifest, settings_of(mycnf)) | required_settings(manifest)
             spec["mycnf"] = "\n".join([mycnf, "[mysqld]", *map("=".join, settings.items()), ""]).lstrip()

@@ -8,8 +8,9 @@ from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
 from steps.backups.catalog.idle_groups import idle_groups
-from steps.backups.catalog.model import Catalog
+from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.status.max_age import BACKUP_DUE_HOURS
+from steps.clients.mysql.version import LTS, series_of
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, first
 from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL
 from steps.cluster.model.policy.backup_schedule import backup_limit
@@ -63,6 +64,8 @@ class BackupStatus:
         incomplete: The backups after the newest usable one that lack files.
         of_earlier_clusters: The last backups of earlier clusters with this name that are neither kept nor released.
         idle_findings: The findings about groups that get no new backups.
+        unproven_version: The version of the newest usable backup, if that is a physical one of a series that Tiphys
+            does not know, and no such backup has passed a verification.
         verifications: The latest verification of each backup that has one.
     """
 
@@ -83,6 +86,7 @@ class BackupStatus:
     incomplete: tuple[str, ...] = ()
     of_earlier_clusters: tuple[str, ...] = ()
     idle_findings: tuple[Finding, ...] = ()
+    unproven_version: str = ""
     verifications: tuple[Verification, ...] = field(default=(), compare=False)
 
     def catch_up(self, runbook: str, reason: str) -> list[Advice]:
@@ -169,7 +173,23 @@ def backup_status(cluster: Cluster, catalog: Catalog | str, limit: timedelta = B
         proven=now - max(pass_times) if pass_times else None,
         verifications=tuple(backup.verification for backup in ours if backup.verification),
         omitted=usable.omitted if usable else (),
+        unproven_version=usable.server_version if usable and _is_unproven(usable, own_backups) else "",
     )
+
+
+def _is_unproven(backup: Backup, others: Sequence[Backup]) -> bool:
+    """A physical backup records the clone protocol, which a later series may change."""
+    series = series_of(backup.server_version)
+    proven = {series_of(each.server_version) for each in others if each.physical and each.verdict == "PASS"}
+    return backup.physical and series > LTS[-1] and series not in proven
+
+
+def _judge_series(status: BackupStatus) -> list[Finding]:
+    if not status.unproven_version:
+        return []
+    seen = f"{status.name} is unproven, because physical backups of MySQL {status.unproven_version} are untested"
+    advice = submit("verify-backup", f"This proves {status.name}.", cluster=status.cluster, backup=status.name)
+    return [Finding("verification", WARNING, seen, "it may be impossible to restore", advice=[advice])]
 
 
 def judge_backups(status: BackupStatus) -> list[Finding]:
@@ -195,6 +215,7 @@ def judge_backups(status: BackupStatus) -> list[Finding]:
         *_judge_bases(status),
         *_judge_omitted_views(status),
         *_judge_verification(status),
+        *_judge_series(status),
         *_judge_earlier_clusters(status),
         *status.idle_findings,
     ]

@@ -9,6 +9,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import last_change, name_of
 from steps.clients.kube.scheduling import selector_matches
+from steps.clients.mysql.version import parse_version, series_of, version_or_zero
 from steps.cluster.health.finding import OK, WARNING, Finding, unknown
 from steps.cluster.locks import multi_primary as multi_primary_note
 from steps.cluster.locks.record import REAP_NOW
@@ -175,14 +176,14 @@ def judge_labels(placement: Placement, topology: Topology) -> list[Finding]:
 def judge_router_versions(placement: Placement, topology: Topology) -> list[Finding]:
     """Warn if the Routers run different versions or are older than the servers."""
     tags = {name_of(pod): version for pod in placement.routers if (version := _version(pod))}
-    servers = sorted({member.version for member in topology.members}, key=_parse_version)
+    servers = sorted({member.version for member in topology.members}, key=version_or_zero)
     if not tags or not servers:
         return []
     versions = ", ".join(f"{pod} {tag}" for pod, tag in sorted(tags.items()))
     if len(set(tags.values())) > 1:
         impact, advice = "mixed versions are expected only during an upgrade", "finish the upgrade with upgrade-cluster"
         return [Finding("router versions", WARNING, f"Routers differ: {versions}", impact, advice)]
-    if _parse_version(next(iter(tags.values())))[:2] < _parse_version(servers[-1])[:2]:
+    if series_of(next(iter(tags.values()))) < series_of(servers[-1]):
         impact = "a Router must be at least as new as the servers that it routes to"
         advice = "run upgrade-cluster, which upgrades the Routers first"
         return [Finding("router versions", WARNING, f"{versions}; servers {servers[-1]}", impact, advice)]
@@ -192,11 +193,6 @@ def judge_router_versions(placement: Placement, topology: Topology) -> list[Find
 def _version(pod: Object) -> str:
     for container in (pod.get("spec") or {}).get("containers") or []:
         tag = str(container.get("image", "")).rpartition(":")[2]
-        if "router" in str(container.get("image", "")) and _parse_version(tag):
+        if "router" in str(container.get("image", "")) and parse_version(tag):
             return tag
     return ""
-
-
-def _parse_version(version: str) -> tuple[int, ...]:
-    numbers = version.partition("-")[0].split(".")
-    return tuple(int(part) for part in numbers) if all(part.isdigit() for part in numbers) else ()

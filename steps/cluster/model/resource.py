@@ -26,6 +26,12 @@ class Cluster(Meta):
         return int((self.spec.get("router") or {}).get("instances") or 0)
 
     @property
+    def router_version(self) -> str | None:
+        """The version that the spec sets for the Routers. Without one, they have that of the servers."""
+        version = (self.spec.get("router") or {}).get("version")
+        return None if version is None else str(version)
+
+    @property
     def version(self) -> str:
         """The MySQL version in the spec, or an empty string if the operator chooses it."""
         return str(self.spec.get("version") or "")

@@ -5,13 +5,12 @@ be upgraded to any later release up to the next LTS series, so no LTS series can
 only between patch releases of one LTS series, because an older series does not start on the data files of a newer one.
 """
 
-import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
-LTS = ((8, 0), (8, 4), (9, 7))
-"""The long-term support (LTS) series. 8.0 is included because it has received only bug fixes since 8.0.34."""
+from steps.clients.mysql.version import LTS, Version
+
 OLDEST = (8, 0)
 
 
@@ -20,27 +19,6 @@ class Back(StrEnum):
 
     IN_PLACE = "in place"
     COPY = "by a new copy of the data"
-
-
-@dataclass(frozen=True, order=True)
-class Version:
-    """A version of MySQL, such as 9.7.4."""
-
-    major: int
-    minor: int
-    patch: int
-
-    def __str__(self) -> str:
-        return f"{self.major}.{self.minor}.{self.patch}"
-
-    @property
-    def series(self) -> tuple[int, int]:
-        """The major and minor version, such as (9, 7) for 9.7.4."""
-        return self.major, self.minor
-
-    @property
-    def is_lts(self) -> bool:
-        return self.series in LTS
 
 
 @dataclass(frozen=True)
@@ -59,12 +37,6 @@ class Path:
     refused: str = ""
     back: Back = Back.IN_PLACE
     notes: tuple[str, ...] = ()
-
-
-def parse(text: str) -> Version | None:
-    """Parse the version at the start of a server's version string or an image tag. Return None if there is none."""
-    match = re.match(r"(\d{1,3})\.(\d{1,3})\.(\d{1,4})(?![\d.])", text)
-    return Version(*map(int, match.groups())) if match else None
 
 
 def upgrade_path(current: Version, target: Version) -> Path:

@@ -8,8 +8,8 @@ import re
 from collections.abc import Callable
 from functools import partial
 
-RELEASES = {"9.7": "9.7.4"}
-"""The release that each MySQL series resolves to. The runbooks are tested with these releases."""
+RELEASES = {"8.4": "8.4.13", "9.7": "9.7.4"}
+"""The release that each LTS series resolves to, unless the operator accepts only an older one."""
 
 NUMBER_UNITS = {"seconds": 1, "minutes": 60, "hours": 3600, "days": 86400}
 """Seconds per unit. A numeric parameter whose name ends in one of these units also accepts a duration."""

@@ -21,6 +21,7 @@ from steps.cluster.health.finding import Finding, health, unknown
 from steps.cluster.health.join_guard import check_join_guard
 from steps.cluster.health.move import check_move
 from steps.cluster.health.records import judge_records
+from steps.cluster.health.release import judge_release
 from steps.cluster.health.replicas import check_replicas
 from steps.cluster.health.sizes import suggest_sizes
 from steps.cluster.health.standby import judge_role
@@ -120,6 +121,7 @@ def inspect_cluster(
         declaration=[
             *judge_declaration(declarations, snapshot.cluster),
             *judge_records(snapshot.cluster),
+            *judge_release(snapshot.cluster, snapshot.topology),
             *check_schedules(cluster.kube, resource),
             *suggest_protection(resource),
         ],

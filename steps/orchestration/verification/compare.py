@@ -19,10 +19,10 @@ from steps.backups.comparison.inventory import ObjectName, TableVersion, read_in
 from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.loading.rows import Target
-from steps.backups.restoring.load import release_of
 from steps.backups.scratch.records import Comparison, Difference
 from steps.clients.mysql.connection import Connection, Credentials, query
 from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.version import series_of
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.polling import now, poll
@@ -142,7 +142,7 @@ class SourceComparison:
             wanted = self.result.server if self.result.snapshots else options.server
             server = choose_server(self._backup.cluster, addresses, credentials, wanted)
             self.result = replace(self.result, server=server.pod)
-            if release_of(server.version) != release_of(version):
+            if series_of(server.version) != series_of(version):
                 raise StepError(
                     f"{server.pod} runs MySQL {server.version} and the scratch cluster runs {version}. Different "
                     "versions may print the same schema definition differently, so the two cannot be compared. "

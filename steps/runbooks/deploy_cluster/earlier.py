@@ -17,11 +17,13 @@ from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import BINLOGS_LABEL, CREATED_BY_ANNOTATION, MASKED_ANNOTATION
 from steps.cluster.model.policy.declaration import DRILLS, ENVIRONMENT, JOIN_GUARD
 from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.model.releases import version_for
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec import innodbcluster
 from steps.cluster.model.spec.copy import spec_for
 from steps.cluster.model.spec.creation import is_created_by_this_run
 from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST, ClusterRequest
+from steps.cluster.model.spec.new_version import resolve_version
 from steps.cluster.model.spec.references import excessive_access, exists, missing_objects
 from steps.cluster.model.spec.source import SourceSpec
 from steps.cluster.operations.creation.initial_data import refuse_initial_data
@@ -146,7 +148,7 @@ def _read_record(namespace: str, cluster: str, claims: Sequence[Object]) -> _Rec
     note = f"{cluster} takes its settings from backup {backup.name}, without any later change"
     if source is None or source.labels is None:
         note += ". That backup is too old to record labels such as backups and protected, so set them again"
-    version = innodbcluster.version_for(manifest.server_version)
+    version = version_for(manifest.server_version, manifest.cluster_spec)
     return _Record(note=note, version=version, source=source, labels=labels, is_authenticated=bool(manifest.encryption))
 
 
@@ -175,7 +177,7 @@ def _for_existing_resource(existing: Cluster, earlier: Earlier, record: _Record,
 
 def _for_new_resource(cluster: ClusterHandle, earlier: Earlier, record: _Record) -> Earlier:
     """Add the version, the spec and the root Secret, which only a new InnoDBCluster can take over."""
-    version = innodbcluster.release_of(earlier.request.version or record.version, record.version)
+    version = resolve_version(cluster.kube, earlier.request.version or record.version, record.version)
     if not version:
         reason = f"{record.note}. Set version to the MySQL version that last ran on its volumes"
         raise Refused.because([reason], advice=[ask_for_version(cluster.name, cluster.namespace)])

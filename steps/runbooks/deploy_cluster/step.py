@@ -97,8 +97,8 @@ class DeployOptions(TargetOptions):
     version: str | None = option_field(
         type=VERSION,
         default=None,
-        help="MySQL version. If empty, the operator uses the newest version that it supports. A deleted "
-        "cluster whose volumes remain gets the version of its newest backup.",
+        help="MySQL version or LTS series. If empty, it is the newest LTS release that the operator is known to "
+        "accept. A deleted cluster whose volumes remain gets the version of its newest backup.",
     )
     mycnf: str | None = option_field(
         type=SETTINGS,
@@ -248,6 +248,7 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
             if not self._is_part_of_restore:  # A restore has given these warnings.
                 warnings += creation_warnings(kube, planned)
             actions = [f"create {cluster} with servers={servers} and routers={request.routers}"]
+            actions += [f"run MySQL {planned.version}"]
             actions += [f"size of each server: {describe_size(planned)}"]
             actions += [f"reuse the data of PVC {claim}" for claim in leftover]
             actions += [f"ignore the data of PVC {claim}" for claim in unused]
@@ -348,6 +349,8 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
             start_protection(self.kube, with_declared(self.kube, self.resource))
         size = f"{counted(found.request.servers, 'server')} and {counted(found.request.routers, 'Router')}"
         summary = f"The cluster {self.cluster} {_EFFECTS[self.result.change]}, and is ready with {size}."
+        if self.result.change == "created":
+            summary += f" It runs MySQL {self.resource.version}."
         if server_memory(self.resource.spec):
             summary += f" Each server has: {describe_size(self.resource)}."
         if used := found.leftover or [claim_of(pod) for pod in self.old.adopted]:

@@ -14,8 +14,8 @@ from steps.backups.dump_format.source import stored_manifest
 from steps.backups.dump_format.source_settings import MANAGED, read_settings, read_variables
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.option_file import same_value, settings_of
+from steps.clients.mysql.version import parse_version
 from steps.cluster.health.config_drift import PER_MEMBER
-from steps.cluster.model import version_path
 from steps.cluster.operations.standby_fence import Primary
 from steps.cluster.state.application_login import ApplicationLogin, read_logins
 from steps.core.documents import lookup
@@ -98,7 +98,7 @@ def _has_copied_secret(primary: Primary, login: ApplicationLogin) -> bool:
 
 
 def _differences(primary: Primary, manifest: Manifest) -> Iterator[Risk]:
-    version, source_version = version_path.parse(primary.member.version), version_path.parse(manifest.server_version)
+    version, source_version = parse_version(primary.member.version), parse_version(manifest.server_version)
     if version and source_version and version < source_version:
         yield f"it has MySQL {version}, but its source has {source_version}", "run upgrade-cluster on the standby"
     theirs, ours = manifest.settings, read_settings(primary.connection)

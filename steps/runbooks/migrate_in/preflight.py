@@ -7,9 +7,9 @@ from fnmatch import fnmatchcase
 from steps.backups.dump_format.server_schema import read_schemas
 from steps.backups.dump_format.source_settings import FULL_TEXT, INITIAL
 from steps.backups.dumping.snapshot import binlog_status_sql
-from steps.backups.restoring.load import release_of
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, unquoted
 from steps.clients.mysql.name_pattern import suggestion
+from steps.clients.mysql.version import series_of
 from steps.cluster.health.storage import resize_advice
 from steps.cluster.state.facts.values import Volume
 from steps.core.advice import Advice
@@ -58,7 +58,7 @@ class Preflight:
                     yield cured_on_source("a REVOKE hides objects", f"GRANT {lost} ON {found[2]}.* TO {self.login}")
 
     def settings(self) -> Iterator[str]:
-        if max(release_of(self.version), (8, 4)) > release_of(self.ours["version"]):
+        if max(series_of(self.version), (8, 4)) > series_of(self.ours["version"]):
             yield (
                 f"the source has MySQL {self.version}, and the cluster {self.ours['version']}: upgrade the cluster to "
                 "8.4 or later, and to at least the source's version"
@@ -140,7 +140,7 @@ class Preflight:
         return []
 
     def warnings(self) -> Iterator[str]:
-        if release_of(self.version) < (8, 4) < release_of(self.ours["version"]):
+        if series_of(self.version) < (8, 4) < series_of(self.ours["version"]):
             yield "Oracle does not support replication from MySQL 8.0 to 9. Prefer a cluster of 8.4."
 
 

@@ -24,21 +24,18 @@ from steps.backups.restoring.cloning import MIN_TRANSACTIONS, is_worth_cloning
 from steps.backups.restoring.load import check_empty, check_tables, is_older
 from steps.backups.restoring.stored_request import CHOSEN, MARK, Parameters, encode
 from steps.backups.restoring.stranded_servers import wait_for_servers
+from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.data_volumes import size_in_spec
+from steps.cluster.model.releases import version_for
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec import options as spec_options
 from steps.cluster.model.spec.build import describe_size
 from steps.cluster.model.spec.copy import lacking, spec_for
 from steps.cluster.model.spec.creation import preview_cluster
-from steps.cluster.model.spec.innodbcluster import (
-    DEFAULT_REQUEST,
-    VERSION,
-    ClusterRequest,
-    release_of,
-    version_for,
-)
+from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST, VERSION, ClusterRequest
+from steps.cluster.model.spec.new_version import resolve_version
 from steps.cluster.model.spec.profiles import read_profiles
 from steps.cluster.model.spec.source import SourceSpec
 from steps.cluster.operations.creation.old_volumes import refuse_old_volumes
@@ -233,9 +230,9 @@ def _dump_outputs(choice: BackupChoice[FindBackupOptions], wanted: ClusterReques
         resource = choice.resource
         version = options.version or ""  # If this is empty, deploy-cluster keeps the cluster's version.
     else:
-        version = _version(plan, options.version)
+        version = _version(kube, plan, options.version)
         given = deployment.overrides or deployment.request.mycnf
-        resource = preview_cluster(handle, replace(deployment.request, mycnf=given), source)
+        resource = preview_cluster(handle, replace(deployment.request, mycnf=given, version=version), source)
         # This call raises Refused if a profile's settings conflict with the backup.
         new_cluster_settings(plan, "", replay=bool(recovery), copied=resource.mycnf)
         if not options.like:
@@ -321,15 +318,16 @@ def _volume_size(request: ClusterRequest, resource: Cluster) -> str:
     return size_in_spec(resource) or request.storage
 
 
-def _version(plan: RestorePlan, requested: str | None) -> str:
-    """Return the MySQL version for a new cluster, or "" for the operator's default."""
-    requested = release_of(requested or "", plan.instance.server_version)
+def _version(kube: Kube, plan: RestorePlan, requested: str | None) -> str:
+    """Return the MySQL version for a new cluster, or "" if no operator can run that of the backup."""
+    own = version_for(plan.instance.server_version, plan.cluster_spec)
+    requested = resolve_version(kube, requested or "", own)
     if requested and is_older(requested, plan):
         raise Refused(
             f"The backup is from MySQL {plan.instance.server_version}, but version={requested} is older and may not be "
             "able to load it. Nothing was changed. Omit `version` to use the backup's version."
         )
-    return requested or version_for(plan.instance.server_version)
+    return requested or own
 
 
 def _check_cluster_is_empty(choice: BackupChoice[FindBackupOptions]) -> None:

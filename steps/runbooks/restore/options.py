@@ -86,7 +86,7 @@ class NewClusterOptions(LocationOptions, TargetOptions):
     version: str | None = option_field(
         type=VERSION,
         default=None,
-        help="MySQL version. If empty, a physical backup's version is used, or else the operator's default.",
+        help="MySQL version. If empty, a physical backup's version is used, or else the newest LTS release.",
     )
     mycnf: str | None = option_field(
         type=SETTINGS, default=None, help="Server settings, which override those of the source."

@@ -1,7 +1,7 @@
 """Pure functions that find features which a cluster uses and the target version lacks.
 
 They cover a subset of MySQL Shell's util.checkForServerUpgrade(): the changes that prevent startup, logins or
-statements. The removed names, and the series that removed them, come from the release notes and from comparing
+statements. The removed names, and the series that removed them, come from its sysvars.json and from comparing
 ``mysqld --verbose --help`` of 8.0.33, 8.4.2 and 9.7.4 with Group Replication loaded.
 """
 
@@ -11,16 +11,18 @@ from itertools import pairwise
 
 from steps.clients.mysql.option_file import loose_settings, settings_of
 from steps.clients.mysql.tokens import tokenize
-from steps.cluster.model.version_path import UpgradeFinding, Version
+from steps.clients.mysql.version import Version
+from steps.cluster.model.version_path import UpgradeFinding
 from steps.cluster.state.function_calls import Call, calls_in
 from steps.core.text import join_names
 
 REMOVED: dict[tuple[int, int], tuple[str, ...]] = {
+    (8, 2): ("expire_logs_days",),
     (8, 3): (
         "character_set_client_handshake",
-        "expire_logs_days",
         "group_replication_ip_whitelist",
         "log_bin_use_v1_row_events",
+        "master_info_file",
         "master_info_repository",
         "relay_log_info_file",
         "relay_log_info_repository",
@@ -39,7 +41,6 @@ REMOVED: dict[tuple[int, int], tuple[str, ...]] = {
         "innodb",
         "keyring_file_data",
         "language",
-        "master_info_file",
         "new",
         "no_dd_upgrade",
         "old",
@@ -49,15 +50,25 @@ REMOVED: dict[tuple[int, int], tuple[str, ...]] = {
         "ssl",
     ),
     (9, 0): ("mysql_native_password", "mysql_native_password_proxy_users"),
-    # These variables are absent from MySQL 9.7.4. They may have been removed in an earlier release series.
-    (9, 7): (
-        "group_replication_allow_local_lower_version_join",
+    (9, 3): (
         "innodb_log_file_size",
         "innodb_log_files_in_group",
         "innodb_undo_tablespaces",
+        "version_tokens_session",
+        "version_tokens_session_number",
+    ),
+    (9, 4): ("temptable_use_mmap",),
+    (9, 5): (
+        "group_replication_allow_local_lower_version_join",
         "replica_parallel_type",
+        "rpl_semi_sync_master_enabled",
+        "rpl_semi_sync_master_timeout",
+        "rpl_semi_sync_master_trace_level",
+        "rpl_semi_sync_master_wait_for_slave_count",
+        "rpl_semi_sync_master_wait_point",
+        "rpl_semi_sync_slave_enabled",
+        "rpl_semi_sync_slave_trace_level",
         "slave_parallel_type",
-        "temptable_use_mmap",
     ),
 }
 """Removed settings, keyed by the release series that removed them.
@@ -72,8 +83,8 @@ PLUGINS: dict[tuple[int, int], tuple[str, ...]] = {
 """Removed plugins, keyed by the release series that removed them."""
 
 NATIVE = "mysql_native_password"
-GONE_FUNCTIONS: dict[tuple[int, int], tuple[str, ...]] = {(9, 7): ("md5", "sha1", "sha")}
-"""Removed SQL functions, keyed by the release series that removed them (tested on 9.7.4)."""
+GONE_FUNCTIONS: dict[tuple[int, int], tuple[str, ...]] = {(9, 6): ("md5", "sha1", "sha")}
+"""Removed SQL functions, keyed by the release series that removed them."""
 
 
 @dataclass(frozen=True)

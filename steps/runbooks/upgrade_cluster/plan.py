@@ -3,7 +3,8 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from steps.cluster.model.version_path import Back, Path, UpgradeFinding, Version
+from steps.clients.mysql.version import Version
+from steps.cluster.model.version_path import Back, Path, UpgradeFinding
 from steps.cluster.operations.restarts.restart_plan import outage_notice, restart_scope
 from steps.core.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
 
@@ -18,6 +19,7 @@ class UpgradePlan:
         order: Server pods to replace, in order. If the primary is among them, it is last.
         routers_behind: Pod name and version of each Router that is not at the target version.
         old: The version to roll back to.
+        router_version: The target of the Routers, if it is not that of the servers.
         backup: Description of the newest backup, or of why there is no suitable one.
         make_backup: Whether a backup is created first.
         updates_paused: Whether an earlier run left the StatefulSet with the update strategy OnDelete.
@@ -32,6 +34,7 @@ class UpgradePlan:
     routers: int
     routers_behind: tuple[str, ...]
     old: str
+    router_version: str = ""
     backup: str = ""
     make_backup: bool = False
     findings: tuple[UpgradeFinding, ...] = ()
@@ -68,7 +71,8 @@ class UpgradePlan:
             ),
         ]
         if self.routers:
-            lines.append(f"wait until {self.routers} of {self.routers} Routers run {target} and are ready")
+            router = self.router_version or target
+            lines.append(f"wait until {self.routers} of {self.routers} Routers run {router} and are ready")
         for pod in self.order:
             if len(self.images) == 1:
                 lines.append(outage_notice(pod))

@@ -5,6 +5,7 @@ from datetime import timedelta
 
 from steps.backups.physical.seeding.requirements import version_problems
 from steps.clients.kube.metadata import Meta
+from steps.clients.mysql.version import Version, parse_version, version_or_zero
 from steps.cluster.locks.hold import lock_refusals
 from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
@@ -12,7 +13,8 @@ from steps.cluster.model.operator import version as operator_version
 from steps.cluster.model.operator.images import ROUTER_CONTAINER, STRATEGY_ANNOTATION, tags, template_tag
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER
 from steps.cluster.model.options import accepted_findings
-from steps.cluster.model.version_path import Version, lowest, parse, upgrade_path
+from steps.cluster.model.releases import router_for
+from steps.cluster.model.version_path import lowest, upgrade_path
 from steps.cluster.operations.election import election_weights
 from steps.cluster.operations.restarts.refusals import restart_refusals
 from steps.cluster.operations.restarts.restart import reasons_not_to_restart
@@ -61,9 +63,9 @@ def parse_request(
     sync_paused: bool,
 ) -> UpgradeRequest:
     """Parse the parameters of an upgrade. Raise BadParameters if `version`, `backup-max-age` or `accept` is invalid."""
-    target = parse(version)
+    target = parse_version(version)
     if target is None or str(target) != version:
-        raise BadParameters(f"version: {version!r} is not a version. Use three numbers, such as 9.7.4.")
+        raise BadParameters(f"version: {version!r} is not a version. Use three or four numbers, such as 9.7.4.")
     names = tuple(accepted_findings(accept, [*ACCEPTABLE, *SWITCH_LOSSES]))
     return UpgradeRequest(
         version=target,
@@ -110,7 +112,7 @@ def preflight(
     images = tags(snapshot.servers, SERVER_CONTAINER)
     previous_version = _previous_version(cluster.kube, snapshot, request.version)
     # Also consider the versions in the image tags, because a restarted server runs the version of its pod's image.
-    all_versions = [*versions.values(), *(version for tag in images.values() if (version := parse(tag)) is not None)]
+    all_versions = [*versions.values(), *filter(None, map(parse_version, images.values()))]
     path = upgrade_path(lowest(all_versions), request.version)
     highest = max(versions.values())
     if not path.refused and highest > request.version:
@@ -130,6 +132,8 @@ def preflight(
     outdated += [pod for pod, version in versions.items() if version != request.version and pod not in outdated]
     order = restart_order(outdated, snapshot.topology, election_weights(snapshot.topology, cluster.credentials))
     routers = tags(snapshot.routers, ROUTER_CONTAINER)
+    router_version = router_for(str(request.version), snapshot.cluster.router_version)
+    current_tags = (router_version, str(request.version))
     allow_outage = request.allow_outage or not order
     reasons = (
         restart_refusals(snapshot, cluster.credentials, order, allow_outage=allow_outage, accepted=request.accepted)
@@ -146,7 +150,8 @@ def preflight(
         order=tuple(order),
         primary=snapshot.topology.primary_pod,
         routers=snapshot.cluster.router_count,
-        routers_behind=tuple(f"{pod} {tag}" for pod, tag in routers.items() if tag != str(request.version)),
+        routers_behind=tuple(f"{pod} {tag}" for pod, tag in routers.items() if tag not in current_tags),
+        router_version=router_version,
         old=previous_version,
         backup=missing or backup,
         make_backup=bool(missing) and request.make_backup and bool(order),
@@ -172,7 +177,8 @@ def _previous_version(kube: Kube, snapshot: ClusterSnapshot, target: Version) ->
     # An earlier upgrade stopped partway, so take the previous version from the servers that still run it.
     others = set(tags(snapshot.servers, SERVER_CONTAINER).values()) - {str(target), ""}
     # Choose the lowest version other than the target. Tags that are not version numbers sort last.
-    return min(others, key=lambda tag: (parse(tag) is None, parse(tag), tag), default=requested or template_version)
+    ordered = sorted(others, key=lambda tag: (parse_version(tag) is None, version_or_zero(tag), tag))
+    return ordered[0] if ordered else requested or template_version
 
 
 def _backup(
@@ -215,16 +221,16 @@ def _warnings(
 ) -> tuple[str, ...]:
     warnings = []
     mismatched = sorted(
-        pod for pod, tag in images.items() if pod in versions and parse(tag) not in (None, versions[pod])
+        pod for pod, tag in images.items() if pod in versions and parse_version(tag) not in (None, versions[pod])
     )
     if mismatched:
         mismatches = (f"{pod} has image {images[pod]} but reports version {versions[pod]}" for pod in mismatched)
         warnings.append(f"image and server versions differ: {', '.join(mismatches)}")
     routers = tags(snapshot.routers, ROUTER_CONTAINER)
-    if newer := sorted({tag for tag in routers.values() if (version := parse(tag)) is not None and version > target}):
-        warnings.append(
-            f"Routers run {', '.join(newer)}, which is newer than {target}; they will also be set to {target}"
-        )
+    router = router_for(str(target), snapshot.cluster.router_version)
+    newest = max(target, version_or_zero(router))
+    if newer := sorted({tag for tag in routers.values() if version_or_zero(tag) > newest}):
+        warnings.append(f"Routers run {', '.join(newer)}, which is newer than {target}; they will be set to {router}")
     if snapshot.cluster.spec.get("readReplicas"):
         warnings.append(
             "the read replicas are not upgraded, and MySQL does not support a replica that is older than its source"

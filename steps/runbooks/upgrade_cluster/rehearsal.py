@@ -12,10 +12,11 @@ from steps.backups.comparison.inventory import Inventory
 from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading.missing import MissingObject
 from steps.backups.restoring.primary import find_primary
+from steps.clients.mysql.version import Version
 from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy import approved_plan
-from steps.cluster.model.version_path import UpgradeFinding, Version
+from steps.cluster.model.version_path import UpgradeFinding
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.text import counted

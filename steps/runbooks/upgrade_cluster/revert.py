@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from steps.cluster.model.releases import router_setting
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec import gitops
 from steps.core.errors import StepError
@@ -29,8 +30,8 @@ def sync_refusals(cluster: Cluster, target: str) -> list[str]:
 def git_change(cluster: Cluster, target: str) -> str:
     """Log and return the change that the user must make in Git. Return "" if no GitOps tool manages the cluster."""
     spec: dict[str, Any] = {"version": target}
-    if (cluster.spec.get("router") or {}).get("version") is not None:
-        spec["router"] = {"version": target}
+    if router := router_setting(target, cluster.router_version):
+        spec["router"] = {"version": router}
     advice = (
         "Make the change after the upgrade has succeeded and before the manifest is applied again, because the old "
         "image on upgraded data files can destroy the data."

@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import query
+from steps.clients.mysql.version import Version, version_or_zero
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.images import ROUTER_CONTAINER, pause_updates, unrecoverable, updates_paused
 from steps.cluster.model.operator.names import router_deployment
 from steps.cluster.model.operator.registered import ROUTER_VERSIONS_SQL
-from steps.cluster.model.version_path import Version
 from steps.cluster.operations.restarts.restart import RestartEvent, restart
 from steps.cluster.operations.restarts.restart_plan import RestartOptions
 from steps.cluster.state.waiting import ClusterSnapshot, read_cluster
@@ -49,6 +49,10 @@ class RollingUpgrade:
     routers_seconds: float = 300.0
     _unrecoverable_looks: dict[str, int] = field(default_factory=dict)
 
+    @property
+    def _router_tag(self) -> str:
+        return self.router or str(self.target)
+
     def run(self) -> None:
         """Upgrade the cluster, and return when every server and Router reports the target version.
 
@@ -70,12 +74,12 @@ class RollingUpgrade:
                 f"The update strategy of StatefulSet {self.cluster} did not stay OnDelete, so it replaces pods in "
                 "its own order. Stop the controller or tool that resets the strategy, then try again."
             )
-        log("router-upgrade-started", cluster=self.cluster.name, version=version)
+        log("router-upgrade-started", cluster=self.cluster.name, version=self._router_tag)
         self.on_progress(RestartEvent("routers", router_deployment(self.cluster.name), "router"))
         started = time.monotonic()
-        wait_for_routers(self.cluster, version, seconds=self.routers_seconds, check=self._check_routers)
+        wait_for_routers(self.cluster, self._router_tag, seconds=self.routers_seconds, check=self._check_routers)
         seconds = time.monotonic() - started
-        log("routers-upgraded", cluster=self.cluster.name, version=version, seconds=round(seconds, 2))
+        log("routers-upgraded", cluster=self.cluster.name, version=self._router_tag, seconds=round(seconds, 2))
         self.on_progress(RestartEvent("routers-ready", router_deployment(self.cluster.name), "router", seconds=seconds))
         restart(
             self.cluster,
@@ -106,9 +110,10 @@ class RollingUpgrade:
         if mismatched := {pod: version for pod, version in versions.items() if version != self.target}:
             raise WrongVersion(self._describe_mismatch(mismatched))
         routers = self._router_versions(snapshot)
-        if outdated := {router: version for router, version in routers.items() if version != str(self.target)}:
+        oldest = version_or_zero(self._router_tag).without_update
+        if outdated := {router: version for router, version in routers.items() if version_or_zero(version) < oldest}:
             details = ", ".join(f"{router} reports {version}" for router, version in outdated.items())
-            raise WrongVersion(f"Not every Router runs version {self.target}: {details}.")
+            raise WrongVersion(f"Not every Router runs version {self._router_tag}: {details}.")
         log("version-verified", servers={pod: str(version) for pod, version in versions.items()}, routers=routers)
         # The caller is about to re-enable the StatefulSet's rolling updates, so check that spec.version is unchanged.
         # If spec.version had been reverted, the StatefulSet would roll the old image out to every server.
@@ -159,13 +164,13 @@ class RollingUpgrade:
         if reason := self.stop_reason():
             raise VerdictAborted(f"Stopped while the Routers were being replaced: {reason}.")
         for pod in snapshot.routers:
-            if why := unrecoverable(pod, str(self.target), ROUTER_CONTAINER):
+            if why := unrecoverable(pod, self._router_tag, ROUTER_CONTAINER):
                 name = name_of(pod)
                 self._unrecoverable_looks[name] = self._unrecoverable_looks.get(name, 0) + 1
                 if self._unrecoverable_looks[name] > ROUTER_LOOKS:
                     raise StepError(
-                        f"Router {name} failed to start on version {self.target}: {why}. No server was changed, and "
-                        "the old Routers are still serving."
+                        f"Router {name} failed to start on version {self._router_tag}: {why}. No server was "
+                        "changed, and the old Routers are still serving."
                     )
 
 

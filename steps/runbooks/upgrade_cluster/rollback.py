@@ -47,12 +47,9 @@ def set_version(cluster: ClusterHandle, version: str, router: str | None) -> Non
     """Set the version of the servers and Routers in the InnoDBCluster.
 
     Args:
-        router: New value of ``spec.router.version``, or None if the cluster does not set it.
+        router: New value of ``spec.router.version``, or None to leave it to the operator.
     """
-    spec: dict[str, Any] = {"version": version}
-    if router is not None:
-        spec["router"] = {"version": router}
-    cluster.patch({"spec": spec})
+    cluster.patch({"spec": {"version": version, "router": {"version": router}}})
 
 
 def wait_for_operator(

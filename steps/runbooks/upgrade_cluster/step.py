@@ -13,6 +13,7 @@ import click
 from steps.backups.dump_format.manifest import PHYSICAL
 from steps.backups.status.backups import catalog_or_error
 from steps.clients.kube.pods import name_of
+from steps.clients.mysql.version import Version
 from steps.cluster.locks.hold import interrupted_run
 from steps.cluster.model import client
 from steps.cluster.model import options as shared
@@ -21,15 +22,16 @@ from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.images import resume_updates, tags
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER
+from steps.cluster.model.operator.version import read_operator
 from steps.cluster.model.options import resubmit
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.policy.annotation_values import annotation_values
 from steps.cluster.model.policy.approval import AWAITS_APPROVAL, Approval
 from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.model.releases import release_of, router_setting
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec import gitops
-from steps.cluster.model.spec.innodbcluster import VERSION, release_of
-from steps.cluster.model.version_path import Version
+from steps.cluster.model.spec.innodbcluster import VERSION
 from steps.cluster.operations.restarts.restart_plan import SPARED, RestartOptions, server_instance, too_few_servers
 from steps.cluster.operations.switching import rules as switching
 from steps.cluster.operations.switching.review import SwitchReview, review_switch
@@ -41,6 +43,7 @@ from steps.core.declare import option, option_field, parameter, step
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import Text
+from steps.core.parameters.spelling import RELEASES
 from steps.core.termination import fail_on_sigterm
 from steps.orchestration.frame.measured import MeasuredChange
 from steps.orchestration.frame.plan import Plan
@@ -274,7 +277,7 @@ class UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutputs
             cluster=self.handle,
             workflow=self.workflow,
             target=found.target,
-            router=None if found.state.get("router") is None else str(found.target),
+            router=router_setting(str(found.target), found.state.get("router")),
             options=options,
             on_progress=self.record,
             stop_reason=self.stop_reason,
@@ -327,7 +330,11 @@ def upgrade_cluster(options: UpgradeClusterOptions) -> UpgradeClusterOutputs:
 
 def _request(kube: Kube, options: CheckUpgradeOptions | UpgradeClusterOptions, *, make_backup: bool) -> UpgradeRequest:
     """Parse the options. A series such as 9.7 means its known release, or a newer one that a server already runs."""
-    version = release_of(options.version, *tags(kube.servers(options.cluster), SERVER_CONTAINER).values())
+    servers = kube.servers(options.cluster)
+    is_series = options.version in RELEASES
+    operator = read_operator(kube, kube.cluster(options.cluster), servers) if is_series else None
+    limit = operator.newest if operator and operator.is_sure else None
+    version = release_of(options.version, *tags(servers, SERVER_CONTAINER).values(), limit=limit)
     return parse_request(
         version,
         options.backup_max_age,
@@ -362,6 +369,6 @@ def _lock_state(plan: UpgradePlan, snapshot: ClusterSnapshot) -> dict[str, Any]:
         name_of(pod): server_instance(pod).uid if name_of(pod) in plan.order else SPARED for pod in snapshot.servers
     }
     before = {"version": plan.old, "target": target, "back": plan.path.back.value, "servers": servers}
-    if (router := (snapshot.cluster.spec.get("router") or {}).get("version")) is not None:
-        before["router"] = str(router)
+    if router := snapshot.cluster.router_version:
+        before["router"] = router
     return before

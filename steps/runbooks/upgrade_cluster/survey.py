@@ -5,17 +5,18 @@ from collections.abc import Mapping
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.option_file import same_value, settings_of
+from steps.clients.mysql.version import Version, parse_version
 from steps.cluster.model.client import Kube
 from steps.cluster.model.operator import names
 from steps.cluster.model.operator.names import SYSTEM_SCHEMAS
 from steps.cluster.model.resource import Cluster
-from steps.cluster.model.version_path import Version, parse
 from steps.cluster.state.function_calls import read_programs
 from steps.cluster.state.topology import Topology
 from steps.core.errors import StepError
 from steps.runbooks.upgrade_cluster.compatibility import Inventory
 
-VERSION_SQL = "SELECT @@global.version"
+VERSION_SQL = "SHOW GLOBAL VARIABLES WHERE variable_name IN ('version', 'version_with_update')"
+"""Only the second has the fourth number of a version. Older servers lack it."""
 PERSISTED_SQL = "SELECT variable_name FROM performance_schema.persisted_variables"
 PLUGINS_SQL = "SELECT plugin_name FROM information_schema.plugins WHERE plugin_status = 'ACTIVE'"
 ACCOUNTS_SQL = (
@@ -46,8 +47,9 @@ def server_versions(topology: Topology, credentials: Credentials) -> dict[str, V
     versions = {}
     for member in topology.members:
         with session(member.address, SERVER_PORT, credentials, what=f"server {member.pod}") as connection:
-            text = str(query(connection, VERSION_SQL)[0][0])
-        version = parse(text)
+            variables = dict(query(connection, VERSION_SQL))
+        text = str(variables.get("version_with_update") or variables["version"])
+        version = parse_version(text)
         if version is None:
             raise StepError(f"server {member.pod} reports version {text!r}, expected a version such as 9.7.4")
         versions[member.pod] = version

@@ -14,11 +14,11 @@ from steps.backups.dump_format.source import S3Source, Source, read_all
 from steps.backups.dump_format.stored_columns import zoned_columns
 from steps.backups.loading.rows import Target
 from steps.backups.loading.strict_mode import definitions_of, lenient_tables
-from steps.backups.restoring.load import release_of
 from steps.backups.restoring.primary import wait_for_primary
 from steps.backups.scratch.records import DataResult, QueryResult, VerificationRequest, now
 from steps.backups.sealed_report import how_to_open, must_seal, seal_files
 from steps.clients.mysql.connection import query
+from steps.clients.mysql.version import series_of
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.handle import ClusterHandle
@@ -78,7 +78,7 @@ def check_data(request: VerificationRequest, source: Source, target: Target) -> 
         kinds = compare_names(connection, plan, source)
         version = str(query(connection, "SELECT VERSION()")[0][0])
         notes = []
-        if release_of(version) == release_of(plan.instance.server_version):
+        if series_of(version) == series_of(plan.instance.server_version):
             differences = compare_definitions(connection, plan)
             differences["accounts"] = compare_accounts(connection, plan, [target.credentials.user])
             kinds = [replace(kind, bad=(*kind.bad, *differences.get(kind.kind, []))) for kind in kinds]

@@ -8,7 +8,7 @@ from steps.backups.scratch.records import RestoreResult, ScratchTimes, Verificat
 from steps.clients.kube.errors import Forbidden
 from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
-from steps.cluster.model.spec.innodbcluster import version_for
+from steps.cluster.model.releases import version_for
 from steps.cluster.state.restores.state import read_restores
 from steps.core.errors import BadParameters, Refused, StepError, Temporary, VerdictInvalid
 from steps.core.log import log

@@ -38,6 +38,8 @@ ACCOUNTS_BY_MODULE = {
     "backups/masking/known_columns.py": [RUNBOOKS],
     "backups/masking/rules.py": [RUNBOOKS],
     "cluster/model/policy/expiry.py": [RUNBOOKS, REAP, DELETIONS],
+    "cluster/model/policy/settings.py": [RUNBOOKS, UPGRADES],
+    "cluster/model/spec/new_version.py": [RUNBOOKS],
     "cluster/model/policy/masked.py": [RUNBOOKS, VERIFICATIONS],
     "cluster/operations/masked_volumes.py": [RUNBOOKS, REAP],
     "cluster/destruction/deletion_record.py": [RUNBOOKS, REAP, DELETIONS],

@@ -11,11 +11,13 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from steps.cluster.model.policy.settings import VERSION_SETTING, add_setting
 from steps.core.polling import poll
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import AlreadyExists, ApiError, NotFound
 from tiphys.local.kubelet.nodes import node_names
 from tiphys.local.mysql.packages import MySQL, MySQLUnavailable, data_template, ensure
+from tiphys.local.mysql.versions import default_version
 from tiphys.local.platform import addresses
 from tiphys.local.platform.access import ensure_webhook_secrets, write_kubeconfig
 from tiphys.local.platform.manifests import Applied, ManifestError, apply, base_folder, read_folder
@@ -186,7 +188,9 @@ async def prepare_api(settings: Settings, kube: Kube, show: Show) -> Applied | N
         message = "manifests/base not found; run `tiphys render`, then `tiphys up` again"
         show("manifests", Readiness("absent", message))
         return None
-    applied = await apply(kube, read_folder(folder, *folder.parent.glob("node-permissions/roles.yaml")))
+    objects = read_folder(folder, *folder.parent.glob("node-permissions/roles.yaml"))
+    add_setting(objects, VERSION_SETTING, default_version())  # No other version may be installed.
+    applied = await apply(kube, objects)
     show("manifests", Readiness("ready", str(applied)))
     return applied
 

@@ -11,8 +11,10 @@ from steps.backups.dump_format.source_settings import DEFAULTS, FULL_TEXT, LIMIT
 from steps.backups.loading.settings_plan import as_parameter, differences, scheduler_setting
 from steps.backups.physical.stored import Recording
 from steps.clients.mysql.option_file import same_value, settings_of
+from steps.clients.mysql.version import Version, version_or_zero
 from steps.cluster.model.client import Kube
-from steps.cluster.model.spec.innodbcluster import my_cnf, release_of, version_for
+from steps.cluster.model.releases import release_of, version_for
+from steps.cluster.model.spec.innodbcluster import my_cnf
 from steps.core.documents import lookup
 from steps.core.errors import Refused
 
@@ -28,7 +30,7 @@ _MUST_MATCH = {
 }
 """MySQL's defaults for the variables that must match the source server, or the cloned data files are unusable."""
 _READ_ONLY_VOLUMES = ("secret", "configMap", "projected", "downwardAPI", "image")
-_FIRST_FLEXIBLE = (8, 0, 37)
+_FIRST_FLEXIBLE = Version(8, 0, 37)
 """The first MySQL version that can clone from a different patch release of the same series."""
 
 
@@ -47,17 +49,16 @@ def architecture(machine: str) -> str:
 
 def version_of(manifest: Manifest, requested: str) -> str:
     """Return the MySQL version of a new cluster: the requested one, or else the backup's."""
-    return release_of(requested, manifest.server_version) or version_for(manifest.server_version)
+    own = version_for(manifest.server_version, manifest.cluster_spec)
+    return release_of(requested, own) or own
 
 
 def version_problems(source: str, version: str) -> list[str]:
     """Return why MySQL `version` cannot clone data from MySQL version `source`, or an empty list if it can."""
     if not (needed := version_for(source)):
         return [f"it is from MySQL {source}, which the operator cannot run"]
-    old, new = (
-        tuple(map(int, version_for(each).split("."))) if version_for(each) else () for each in (needed, version)
-    )
-    if old == new or (old[:2] == new[:2] and min(old, new) >= _FIRST_FLEXIBLE):
+    old, new = (version_or_zero(each).without_update for each in (needed, version))
+    if old == new or (old.series == new.series and min(old, new) >= _FIRST_FLEXIBLE):
         return []
     return [f"it is from MySQL {needed}, which {version} cannot clone (omit version, and run upgrade-cluster later)"]
 

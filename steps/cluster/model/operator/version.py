@@ -1,4 +1,4 @@
-"""Detection of the operator's version. The operator rejects any MySQL version newer than its own."""
+"""Detection of the operator's version. The operator rejects any MySQL version above its limit."""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -8,23 +8,40 @@ from typing import Any
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
+from steps.clients.mysql.version import Version, parse_version
 from steps.cluster.model.client import Kube
+from steps.cluster.model.policy.settings import OPERATOR_SETTING, SETTINGS, read_setting
 from steps.cluster.model.resource import Cluster
-from steps.cluster.model.version_path import UpgradeFinding, Version, parse
+from steps.cluster.model.version_path import UpgradeFinding
 from steps.core.errors import StepError
 from steps.core.log import log
 
 DEPLOYMENT = "mysql-operator"
 """Name of the operator's Deployment and of its container, as set by deploy-operator.yaml and the Helm chart.
 
-The Deployment can be in any namespace.
+The Deployment can be in any namespace. The chart can give it another name, which Tiphys has no right to read.
 """
 SIDECAR = "sidecar"
 """Name of the sidecar container in server pods. It uses the image of the operator that created the pod template."""
 ANNOTATION = "mysql.oracle.com/mysql-operator-version"
 """Annotation that the operator sets once, when it creates an InnoDBCluster (9.1.0-2.2.2, operator_cluster.py)."""
-_TAG = re.compile(r"\d+\.\d+\.\d+-\d+\.\d+\.\d+")
-"""An operator image tag such as 9.1.0-2.2.2: the newest supported MySQL version, then the operator's own version."""
+_TAG = re.compile(r"\d+(\.\d+){2,3}-\d+\.\d+\.\d+")
+"""An operator image tag such as 9.1.0-2.2.2: the operator's default MySQL version, and then its own version."""
+_LIMITS = {"26.10.0-2.3.2": Version(26, 10, 0, 1)}
+_LIMIT_OF_8_4 = Version(8, 4, 99)
+"""Other operators accept nothing after their default version (``MAX_SUPPORTED_MYSQL_VERSION`` in config.py)."""
+
+
+def limit_of(tag: str) -> Version | None:
+    """Return the newest MySQL version that an operator accepts, or None if the text is not a version."""
+    version = parse_version(tag)
+    return _LIMIT_OF_8_4 if version and version.series == (8, 4) else _LIMITS.get(tag, version)
+
+
+def tag_of(image: str) -> str:
+    """Return the tag of an operator's image, or "" if it does not show the version."""
+    match = _TAG.match(image.partition("@")[0].rpartition("/")[2].partition(":")[2])
+    return match[0] if match else ""
 
 
 @dataclass(frozen=True)
@@ -44,8 +61,8 @@ class Operator:
     @property
     def newest(self) -> Version:
         """The newest MySQL version that the operator supports."""
-        version = parse(self.tag)
-        assert version is not None  # The tag matched `_TAG`, so it starts with a valid version.
+        version = limit_of(self.tag)
+        assert version is not None
         return version
 
 
@@ -56,10 +73,22 @@ def read_operator(kube: Kube, cluster: Cluster, servers: Sequence[Object]) -> Op
     except StepError as error:  # Listing Deployments cluster-wide may be forbidden, so try other sources.
         log("operator-read-failed", why=str(error))
         deployments = []
-    return next(_candidates(deployments, cluster, servers), None)
+    return next(_running(deployments), None) or _newest([*_recorded(kube), *_traces(cluster, servers)])
 
 
-def _candidates(deployments: Sequence[Object], cluster: Cluster, servers: Sequence[Object]) -> Iterator[Operator]:
+def _newest(operators: Sequence[Operator]) -> Operator | None:
+    """Each of these sources may be from before an upgrade of the operator."""
+    return max(operators, key=lambda operator: operator.newest, default=None)
+
+
+def _recorded(kube: Kube) -> Iterator[Operator]:
+    """The installer finds the operator by its image, and therefore under any name."""
+    tag = read_setting(kube, OPERATOR_SETTING)
+    if limit_of(tag):
+        yield Operator(tag, f"{OPERATOR_SETTING} in ConfigMap {SETTINGS}")
+
+
+def _running(deployments: Sequence[Object]) -> Iterator[Operator]:
     running = [
         Operator(tag, f"its Deployment in namespace {Meta(deployment).namespace}", is_sure=True)
         for deployment in deployments
@@ -68,7 +97,10 @@ def _candidates(deployments: Sequence[Object], cluster: Cluster, servers: Sequen
     # If several operators are installed, any of them may manage this cluster, so assume that the newest one does.
     # Overestimating the operator's version is harmless, because the operator rejects unsupported MySQL versions.
     yield from sorted(running, key=lambda operator: operator.newest, reverse=True)
-    for pod in sorted(servers, key=lambda server: str(server["metadata"].get("creationTimestamp") or ""), reverse=True):
+
+
+def _traces(cluster: Cluster, servers: Sequence[Object]) -> Iterator[Operator]:
+    for pod in servers:
         if tag := _tag(pod["spec"], SIDECAR):
             yield Operator(tag, f"the sidecar of {name_of(pod)}")
     annotation = str(cluster.annotations.get(ANNOTATION) or "")
@@ -80,15 +112,14 @@ def _tag(pod_spec: dict[str, Any], container: str) -> str:
     images = [
         str(entry.get("image") or "") for entry in pod_spec.get("containers") or [] if entry.get("name") == container
     ]
-    match = _TAG.match(images[0].partition("@")[0].rpartition("/")[2].partition(":")[2]) if images else None
-    return match[0] if match else ""
+    return tag_of(images[0]) if images else ""
 
 
 def finding(operator: Operator | None, target: Version) -> list[UpgradeFinding]:
     """Return a finding if the operator is known not to support the target version."""
     if operator is None or target <= operator.newest:
         return []
-    means = f"it supports MySQL only up to {operator.newest}; upgrade the operator to {target} or newer first, or set "
+    means = f"it supports MySQL only up to {operator.newest}; upgrade the operator first, or set "
     means += "accept=operator" if operator.is_sure else "accept=operator if it has been upgraded since"
     return [
         UpgradeFinding("operator", f"the operator version is {operator.tag}, according to {operator.source}", means)

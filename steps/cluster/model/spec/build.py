@@ -14,6 +14,7 @@ from steps.clients.kube.quantities import amount
 from steps.clients.mysql.option_file import settings_of
 from steps.cluster.model.operator.data_volumes import class_in_spec, size_in_spec, spec_with_size
 from steps.cluster.model.operator.resources import server_resources, spec_fragment, spec_resources
+from steps.cluster.model.releases import release_of
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec import sizing
 from steps.cluster.model.spec.amounts import format_amount, parse_cpu, parse_memory, resized
@@ -26,7 +27,7 @@ from steps.cluster.model.spec.containers import (
     server_memory,
 )
 from steps.cluster.model.spec.copy import copy_of, separate_keyring, spec_for
-from steps.cluster.model.spec.innodbcluster import ClusterRequest, my_cnf, new_cluster, release_of
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, my_cnf, new_cluster
 from steps.cluster.model.spec.merge import merge_specs, with_settings
 from steps.cluster.model.spec.profiles import Profiles
 from steps.cluster.model.spec.source import SourceSpec

@@ -120,6 +120,7 @@ def lacking(source: SourceSpec, plain: Object) -> list[str]:
     spec, actual = spec_for(source, name_of(plain))[0], plain["spec"]
     for field in ("version", "imagePullPolicy", "tlsCASecretName", "tlsSecretName"):
         spec.pop(field, None)
+    spec.get("router", {}).pop("version", None)
     found = [] if spec.pop("tlsUseSelfSigned", False) else ["TLS certificates"]
     wanted, present = settings_of(spec.pop("mycnf", "")), settings_of(actual.get("mycnf", ""))
     found += [f"mycnf[{name}]" for name in wanted if wanted[name] != present.get(name)]

@@ -4,6 +4,7 @@ import base64
 import os
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any
 
 lazy from cryptography import x509
@@ -21,6 +22,7 @@ from steps.cluster.model.operator.names import router_tls_secret, servers_servic
 from steps.cluster.model.operator.resources import spec_resources
 from steps.cluster.model.policy.expiry import check_ttl
 from steps.cluster.model.policy.production import is_production
+from steps.cluster.model.releases import innovation_warning, router_for
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec import quota, sizing
 from steps.cluster.model.spec.amounts import format_amount
@@ -34,6 +36,7 @@ from steps.cluster.model.spec.innodbcluster import (
     pod_name,
     root_secret,
 )
+from steps.cluster.model.spec.new_version import default_version, resolve_version
 from steps.cluster.model.spec.profiles import PROFILES, Profiles, read_profiles
 from steps.cluster.model.spec.references import exists, missing_objects
 from steps.cluster.model.spec.source import SourceSpec
@@ -62,7 +65,13 @@ def plan_cluster(
         Refused: One of its names is taken, the cluster could not start, or Tiphys could not verify its certificates.
     """
     profiles = read_profiles(cluster.kube, request.profile)
+    request = replace(request, version=resolve_version(cluster.kube, request.version))
     resource = build_cluster(cluster.name, request, profiles, source)
+    if not resource.version:
+        request = replace(request, version=default_version(cluster.kube))
+        resource = build_cluster(cluster.name, request, profiles, source)  # The sizes depend on the version.
+    if (router := router_for(resource.version)) != resource.version:
+        resource.spec["router"].setdefault("version", router)
     resource.spec.setdefault("baseServerId", first_id or base_server_id(cluster.namespace, cluster.name))
     if request.ttl:
         check_ttl(cluster.kube, resource, request.ttl, is_new=True)
@@ -138,6 +147,8 @@ def _memory_limit(resource: Cluster) -> int:
 
 def creation_warnings(kube: Kube, resource: Cluster, source: SourceSpec | None = None) -> Iterator[str]:
     """Yield the possible problems of a planned cluster that do not cause a refusal."""
+    if warning := innovation_warning(resource.version):
+        yield warning
     storage_class = class_in_spec(resource)
     if storage_class and storage_class not in working_classes(kube.all("persistentvolumeclaims")):
         yield (

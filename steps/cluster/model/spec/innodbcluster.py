@@ -12,10 +12,10 @@ from steps.cluster.model.client import CLUSTER_LABEL
 from steps.cluster.model.config.settings_text import EXAMPLE, parse_settings
 from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL, DRILLS_LABEL, ENVIRONMENT_LABEL, ZONE_LABEL
 from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.model.releases import release_of
 from steps.cluster.model.resource import API_VERSION, KIND, Cluster
 from steps.core.errors import BadParameters
 from steps.core.parameters import Text
-from steps.core.parameters.spelling import RELEASES
 
 KEEP = "keep"
 """Value of a deploy-cluster option that leaves the corresponding label of an existing cluster unchanged."""
@@ -26,9 +26,7 @@ SETTINGS = Text(
     "a list of server settings", "A-Za-z0-9_=.,:;/*+# -", 2000, first="A-Za-z#", form="settings", example=EXAMPLE
 )
 QUANTITY = Text("a size", "0-9A-Za-z.", 16, first="1-9", last="0-9A-Za-z", form="size")
-VERSION = Text("a version", "0-9.", 12, first="0-9", last="0-9", form="version")
-OLDEST_SERVER = (8, 0, 27)
-"""Oldest server version that the operator supports (``MIN_SUPPORTED_MYSQL_VERSION`` in config.py of 9.1.0-2.2.2)."""
+VERSION = Text("a version", "0-9.", 20, first="0-9", last="0-9", form="version")
 
 
 @dataclass(frozen=True)
@@ -36,7 +34,7 @@ class ClusterRequest:
     """The cluster configuration requested from deploy-cluster.
 
     Attributes:
-        version: MySQL version. Empty selects the operator's default.
+        version: MySQL version. If it is empty, `plan_cluster` chooses one.
         mycnf: Server settings as ``name=value`` pairs separated by semicolons.
         storage: Size of each server's volume.
         environment: "test", "production" or "keep".
@@ -154,26 +152,6 @@ def root_secret(cluster: str, password: str) -> Object:
         "type": "Opaque",
         "stringData": {"rootUser": "root", "rootHost": "%", "rootPassword": password},
     }
-
-
-def version_for(server: str) -> str:
-    """Convert a server's version string, such as ``9.7.4-commercial``, to a value for ``spec.version``.
-
-    Return an empty string, which selects the operator's default, if the version is unknown or too old for the operator.
-    """
-    match = re.match(r"(\d+)\.(\d+)\.(\d+)", server)
-    return match[0] if match and tuple(map(int, match.groups())) >= OLDEST_SERVER else ""
-
-
-def release_of(version: str, *in_use: str) -> str:
-    """Resolve a MySQL series such as 9.7 to the release that the runbooks are tested with.
-
-    If `in_use` contains a newer release of the same series, that release is returned instead.
-    """
-    if version not in RELEASES:
-        return version
-    releases = [release for release in map(version_for, in_use) if release.startswith(f"{version}.")]
-    return max([RELEASES[version], *releases], key=lambda release: int(release.rpartition(".")[2]))
 
 
 def new_cluster(cluster: str, request: ClusterRequest) -> Cluster:

@@ -2,8 +2,8 @@
 
 import pytest
 
+from steps.clients.mysql.version import parse_version
 from steps.cluster.model.resource import Cluster
-from steps.cluster.model.version_path import parse
 from steps.runbooks.upgrade_cluster.compatibility import ACCEPTABLE, findings
 from steps.runbooks.upgrade_cluster.survey import inspect_servers
 from tests.help.backups.binlogs import sql
@@ -47,7 +47,7 @@ def test_removed_functions_in_tables_are_refused_and_the_advice_allows_the_upgra
     def obstacles():
         cluster = Cluster({"metadata": {"name": "demo"}, "spec": {}})
         inventory = inspect_servers(kube, cluster, alone(old_server.address, "demo"), ROOT)
-        found = findings(inventory, parse("8.4.2"), parse("9.7.4"))
+        found = findings(inventory, parse_version("8.4.2"), parse_version("9.7.4"))
         return [each.seen for each in found if each.stops and each.name not in ACCEPTABLE]
 
     sql(old_server, "CREATE SCHEMA a")

@@ -53,9 +53,11 @@ def test_controller_is_checked_for_readiness_version_and_namespace(kube: ObjectC
     )
     assert missing.text == "Argo Workflows: no controller found in any namespace"
     assert missing.fix[0] == "searched for a Deployment or StatefulSet with the image workflow-controller,"
-    assert check("workflow-controller:v4.1.2")[0] == "ok"
-    level, text = check("workflow-controller:v4.1.2", 0)
+    assert check("workflow-controller:v4.1.8")[0] == "ok"
+    level, text = check("workflow-controller:v4.1.8", 0)
     assert level == "error" and "none of its pods is ready" in text
+    level, text = check("workflow-controller:v4.1.3")
+    assert level == "warning" and "archived runs of all others" in text
     level, text = check("workflow-controller:v3.5.1")
     assert level == "error" and "older than 3.7" in text
     for version in ("v3.7.0", "v3.7.13", "v4.0.0", "v4.0.4"):
@@ -69,10 +71,10 @@ def test_controller_is_checked_for_readiness_version_and_namespace(kube: ObjectC
         assert level == "warning" and "a slot is lost" in text
     for version in ("v3.7.17", "v4.0.8", "v4.1.0", "v5.0.0", "v3.7", "latest"):
         assert check(f"workflow-controller:{version}")[0] == "ok"
-    assert check("workflow-controller:v4.1.2", 1, "--namespaced")[0] == "ok", (
+    assert check("workflow-controller:v4.1.8", 1, "--namespaced")[0] == "ok", (
         "the controller runs in the installation's namespace"
     )
-    level, text = check("workflow-controller:v4.1.2", 1, "--namespaced", "--managed-namespace", "elsewhere")
+    level, text = check("workflow-controller:v4.1.8", 1, "--namespaced", "--managed-namespace", "elsewhere")
     assert level == "error" and "elsewhere" in text
     # A Sensor's Deployment must not be mistaken for the Argo Events controller, which uses the same image.
     put(kube, deployment("sensor", "quay.io/argoproj/argo-events:v1.9.11", 1, {"sensor-name": "runbooks"}))
@@ -150,7 +152,7 @@ def test_default_requeue_time_produces_advice_and_no_warning(kube: ObjectClient)
         return list(check_argo.requeue_time(check_controllers.find_controllers(kube, upstream.WORKFLOWS)))
 
     assert check() == [], "no controller was found"
-    controller = deployment("argo-wf-controller", "quay.io/argoproj/workflow-controller:v4.1.2", 1)
+    controller = deployment("argo-wf-controller", "quay.io/argoproj/workflow-controller:v4.1.8", 1)
     put(kube, controller)
     (found,) = check()
     assert found.level == "ok" and "10 s after" in found.text
@@ -168,7 +170,7 @@ def test_controller_with_a_renamed_image_is_found_by_its_labels(kube: ObjectClie
     found = check_controller(kube, upstream.EVENTS)
     assert (found.level, found.text) == ("ok", "Argo Events ae-build:v1.9.11 in tiphys")
     server = {"app.kubernetes.io/part-of": "argo-workflows", "app.kubernetes.io/component": "server"}
-    workload = deployment("argo-server", "mirror.test/team/cli:v4.1.2", 1, server)
+    workload = deployment("argo-server", "mirror.test/team/cli:v4.1.8", 1, server)
     assert list(check_controllers._controllers(upstream.WORKFLOWS, [workload])) == []
 
 

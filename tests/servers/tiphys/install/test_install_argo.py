@@ -24,6 +24,7 @@ from tests.help.tiphys.local_install import settings as settings  # Imported as 
 from tests.help.tiphys.local_install import small_pack as small_pack  # Imported as a pytest fixture.
 from tiphys.doctor import argo_config, check_argo, check_controllers
 from tiphys.install import instance, pack, upstream
+from tiphys.install.operator_record import record_operator
 
 pytestmark = pytest.mark.variation
 
@@ -34,7 +35,7 @@ def controller(kube):
     created = []
 
     def add(data, name=argo_config.DEFAULT_CONFIG_MAP, *args):
-        workload = deployment(f"argo-{len(created)}", "quay.io/argoproj/workflow-controller:v4.1.2", 1, None, *args)
+        workload = deployment(f"argo-{len(created)}", "quay.io/argoproj/workflow-controller:v4.1.8", 1, None, *args)
         config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": data}
         put(kube, workload)
         kube.create_object(config_map)
@@ -179,3 +180,15 @@ def test_the_documented_kustomization_sets_the_instance_id_everywhere(tmp_path):
     text = subprocess.run(["kubectl", "kustomize", tmp_path], capture_output=True, text=True, check=True).stdout
     ids = {(item["kind"], each) for item in yaml.load_all(text, yaml.CSafeLoader) for each in instance.ids_of(item)}
     assert ids == {("WorkflowTemplate", "dba"), ("CronWorkflow", "dba"), ("Sensor", "dba")}
+
+
+def test_operator_is_recorded_under_any_name(kube):
+    objects = pack.load(pack.InstallOptions(), kube.namespace).objects
+    (settings,) = (each["data"] for each in objects if each["metadata"]["name"] == "tiphys-settings")
+    record_operator(kube, objects)
+    assert "operator-version" not in settings
+    put(kube, operator := deployment("databases", "example.com/mysql/community-operator:26.10.0-2.3.2", 1))
+    record_operator(kube, objects)
+    kube.delete_object(operator)
+    (settings,) = (each["data"] for each in objects if each["metadata"]["name"] == "tiphys-settings")
+    assert settings["operator-version"] == "26.10.0-2.3.2"

@@ -265,9 +265,9 @@ def test_doctor_reports_missing_prerequisites(kube: ObjectClient) -> None:
     assert found["kubernetes"]["level"] == "ok" and found["rights"]["level"] == "ok"
     assert found["workflows-kinds"]["level"] == "ok"
     assert found["workflows-controller"]["level"] == "warning", "only the API server runs here"
-    assert any("v4.1.2/install.yaml" in line for line in found["workflows-controller"]["fix"])
+    assert any("v4.1.8/install.yaml" in line for line in found["workflows-controller"]["fix"])
     assert found["s3"]["level"] == "error" and "tiphys-s3" in found["s3"]["text"]
-    container = {"name": "controller", "image": "quay.io/argoproj/workflow-controller:v4.1.2"}
+    container = {"name": "controller", "image": "quay.io/argoproj/workflow-controller:v4.1.8"}
     labels = {"app": "workflow-controller"}
     pod = {"metadata": {"labels": labels}, "spec": {"containers": [container]}}
     spec = {"replicas": 1, "selector": {"matchLabels": labels}, "template": pod}

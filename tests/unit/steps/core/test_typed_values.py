@@ -5,7 +5,8 @@ import re
 import click
 import pytest
 
-from steps.cluster.model.spec.innodbcluster import ClusterRequest, compare, my_cnf, new_cluster, release_of
+from steps.cluster.model.releases import release_of
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, compare, my_cnf, new_cluster
 from steps.core.errors import BadParameters
 from steps.runbooks.set_config.settings import parse
 from tests.help.workflows.typed_values import by_cli, by_step, by_webhook
@@ -33,7 +34,7 @@ NOT_FOR_WEBHOOKS = {
 REFUSED = {
     "restore schemas": {"a;b": "';'", "a.b": "'.'"},
     "deploy-cluster storage": {"5GB": "5Gi (powers of 1024) or 5G ", "500m": "500Mi", "5": "5Gi", "5Gx": "5Gi"},
-    "deploy-cluster version": {"8.4": "8.4.N", "latest": "three numbers", "9..7": "three numbers"},
+    "deploy-cluster version": {"9.3": "9.3.N", "latest": "three numbers", "9..7": "three numbers"},
     "deploy-cluster cluster": {"my_db": "'_'", "1a": "start with '1'", "a-": "end with '-'"},
     "set-topology lifetime": {"24": "24h", "1M": "months", "1 month": "1h30m", "1,5h": "1h30m", "5ms": "1h30m"},
 }

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from steps.backups.catalog.model import Backup, Catalog
-from steps.cluster.model.version_path import parse
+from steps.clients.mysql.version import parse_version
 from steps.runbooks.upgrade_cluster.preflight import _backup, parse_request
 
 NOW = datetime(2026, 12, 27, tzinfo=UTC)
@@ -18,7 +18,7 @@ def backup(method, version, hours):
 
 def check(current, *backups):
     request = parse_request("9.7.4", "24h", False, None, False, allow_outage=False, sync_paused=False)
-    return _backup("db", "team", request, Catalog(NOW, list(backups)), parse(current))
+    return _backup("db", "team", request, Catalog(NOW, list(backups)), parse_version(current))
 
 
 @pytest.mark.parametrize(("made_by", "current"), [("8.4.6", "8.4.6"), ("8.4.2-1+b1", "8.4.6"), ("8.0.33", "8.0.33")])

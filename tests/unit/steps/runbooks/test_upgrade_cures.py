@@ -1,7 +1,7 @@
 """Tests of the advice after a refused upgrade."""
 
+from steps.clients.mysql.version import Version
 from steps.cluster.model.resource import Cluster
-from steps.cluster.model.version_path import Version
 from steps.runbooks.set_config.settings import forbidden, parse
 from steps.runbooks.upgrade_cluster.compatibility import REMOVED, Inventory, findings
 from steps.runbooks.upgrade_cluster.cures import ADVISED_CONSENT, cures

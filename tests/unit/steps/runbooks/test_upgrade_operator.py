@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from steps.clients.kube.errors import Forbidden
+from steps.clients.mysql.version import Version
 from steps.cluster.model.operator.version import finding, read_operator
 from steps.cluster.model.resource import Cluster
-from steps.cluster.model.version_path import Version
 from tests.help.workflows.roles import may
 
 CLUSTER = Cluster(
@@ -19,8 +19,11 @@ REGISTRY = "container-registry.oracle.com:443/mysql/community-operator"
 class Operators:
     """A fake API server that lists the operator's Deployments or forbids the request."""
 
-    def __init__(self, *images: str, forbidden: bool = False) -> None:
-        self.images, self.forbidden = images, forbidden
+    def __init__(self, *images: str, forbidden: bool = False, recorded: str = "") -> None:
+        self.images, self.forbidden, self.recorded = images, forbidden, recorded
+
+    def find(self, resource: str, name: str) -> dict[str, Any]:
+        return {"metadata": {"name": name}, "data": {"operator-version": self.recorded}}
 
     def everywhere(self, resource: str, fields: str = "") -> list[dict[str, Any]]:
         assert (resource, fields) == ("deployments", "metadata.name=mysql-operator")
@@ -53,6 +56,10 @@ PODS = [
         (Operators(f"{REGISTRY}:9.5.0-2.2.6", f"{REGISTRY}:9.7.0-2.2.8"), [], "9.7.0-2.2.8", "namespace place-1"),
         (Operators(forbidden=True), PODS, "9.6.0-2.2.7", "sidecar of demo-0"),
         (Operators(), PODS, "9.6.0-2.2.7", "sidecar of demo-0"),
+        # The Deployment has another name.
+        (Operators(recorded="26.10.0-2.3.2"), PODS, "26.10.0-2.3.2", "tiphys-settings"),
+        (Operators(recorded="9.3.0-2.2.4"), PODS, "9.6.0-2.2.7", "sidecar of demo-0"),
+        (Operators(f"{REGISTRY}:26.10.0.1-2.3.2"), [], "26.10.0.1-2.3.2", "Deployment"),
         # A custom tag, or a tag with only the MySQL version, does not identify the operator.
         (Operators("mirror/operator:stable"), [pod("demo-0", "x/operator:9.7.4", "")], "9.1.0-2.2.2", "annotation"),
     ],
@@ -81,7 +88,7 @@ def test_only_a_newer_version_is_refused_and_uncertainty_is_mentioned() -> None:
     (refusal_finding,) = finding(sure, Version(9, 7, 1))
     assert (
         refusal_finding.stops
-        and "upgrade the operator to 9.7.1" in str(refusal_finding)
+        and "only up to 9.7.0; upgrade the operator" in str(refusal_finding)
         and "since" not in str(refusal_finding)
     )
     (refusal_finding,) = finding(guessed, Version(9, 7, 0))

@@ -2,15 +2,16 @@
 
 import pytest
 
+from steps.clients.mysql.version import Version, parse_version
 from steps.cluster.model.operator.images import tag_of, unrecoverable
-from steps.cluster.model.version_path import Back, Path, UpgradeFinding, Version, parse, upgrade_path
+from steps.cluster.model.version_path import Back, Path, UpgradeFinding, upgrade_path
 from steps.core.text import WIDTH
 from steps.runbooks.upgrade_cluster.compatibility import Inventory, findings
 from steps.runbooks.upgrade_cluster.plan import UpgradePlan
 
 
 def v(text: str) -> Version:
-    found = parse(text)
+    found = parse_version(text)
     assert found is not None
     return found
 
@@ -67,7 +68,7 @@ def test_unsupported_path_is_refused(current: str, target: str, message: str) ->
     [("9.7.4", "9.7.4"), ("9.7.4-1+b1", "9.7.4"), ("8.4.6-aarch64", "8.4.6"), ("9.7", ""), ("latest", ""), ("", "")],
 )
 def test_version_is_parsed_from_server_strings_and_tags(text: str, version: str) -> None:
-    assert str(parse(text) or "") == version
+    assert str(parse_version(text) or "") == version
 
 
 @pytest.mark.parametrize(

@@ -4,9 +4,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from steps.clients.mysql.version import Version
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
-from steps.cluster.model.version_path import Back, Version
+from steps.cluster.model.version_path import Back
 from steps.core.errors import TimedOut
 from steps.runbooks.upgrade_cluster.preflight import _previous_version
 from steps.runbooks.upgrade_cluster.rollback import RollbackNotPossible, _require_rollback_possible, wait_for_operator

@@ -28,7 +28,7 @@ data:
     {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
     {"name": "servers", "default": "", "kind": "integer", "minimum": 1, "maximum": 9}
     {"name": "routers", "default": "", "kind": "integer", "minimum": 0, "maximum": 9}
-    {"name": "version", "default": "", "kind": "text", "text": {"name": "a version", "alphabet": "0-9.", "max_length": 12, "first": "0-9", "last": "0-9", "form": "version", "example": "9.7.4"}}
+    {"name": "version", "default": "", "kind": "text", "text": {"name": "a version", "alphabet": "0-9.", "max_length": 20, "first": "0-9", "last": "0-9", "form": "version", "example": "9.7.4"}}
     {"name": "storage", "default": "", "kind": "text", "text": {"name": "a size", "alphabet": "0-9A-Za-z.", "max_length": 16, "first": "1-9", "last": "0-9A-Za-z", "form": "size", "example": "5Gi"}}
     {"name": "drills", "default": "keep", "enum": ["allowed", "forbidden", "keep"], "kind": "enum"}
     {"name": "timeout-seconds", "default": "", "kind": "integer", "minimum": 10, "maximum": 7200}
@@ -117,7 +117,7 @@ data:
     {"name": "skip-gtid", "default": "", "kind": "text", "text": {"name": "a GTID such as UUID:42", "alphabet": "A-Za-z0-9_:, -", "max_length": 4000, "first": "A-Za-z0-9_:, -", "last": "A-Za-z0-9_:, -", "form": "gtids", "example": "3e11fa47-71ca-11e1-9e33-c80aa9429562:42"}}
     {"name": "servers", "default": "", "kind": "integer", "minimum": 1, "maximum": 9}
     {"name": "routers", "default": "", "kind": "integer", "minimum": 0, "maximum": 9}
-    {"name": "version", "default": "", "kind": "text", "text": {"name": "a version", "alphabet": "0-9.", "max_length": 12, "first": "0-9", "last": "0-9", "form": "version", "example": "9.7.4"}}
+    {"name": "version", "default": "", "kind": "text", "text": {"name": "a version", "alphabet": "0-9.", "max_length": 20, "first": "0-9", "last": "0-9", "form": "version", "example": "9.7.4"}}
     {"name": "storage", "default": "", "kind": "text", "text": {"name": "a size", "alphabet": "0-9A-Za-z.", "max_length": 16, "first": "1-9", "last": "0-9A-Za-z", "form": "size", "example": "5Gi"}}
     {"name": "timeout-seconds", "default": "", "kind": "integer", "minimum": 10, "maximum": 7200}
     {"name": "clone", "default": "auto", "enum": ["auto", "always", "never"], "kind": "enum"}
@@ -164,7 +164,7 @@ data:
     {"name": "max-pause-seconds", "default": "", "kind": "integer", "minimum": 1, "maximum": 3600}
   upgrade-cluster: |
     {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
-    {"name": "version", "kind": "text", "text": {"name": "a version", "alphabet": "0-9.", "max_length": 12, "first": "0-9", "last": "0-9", "form": "version", "example": "9.7.4"}}
+    {"name": "version", "kind": "text", "text": {"name": "a version", "alphabet": "0-9.", "max_length": 20, "first": "0-9", "last": "0-9", "form": "version", "example": "9.7.4"}}
     {"name": "make-backup", "default": "false", "enum": ["true", "false"], "kind": "boolean"}
     {"name": "measure", "default": "true", "enum": ["true", "false"], "kind": "boolean"}
     {"name": "dry-run", "default": "false", "enum": ["true", "false"], "kind": "boolean"}

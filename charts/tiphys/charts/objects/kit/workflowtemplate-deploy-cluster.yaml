@@ -39,7 +39,7 @@ spec:
         description: Number of MySQL Routers, which clients connect to. If empty, an existing cluster keeps its number, and a new one gets 2.
         value: ''
       - name: version
-        description: MySQL version. If empty, the operator uses the newest version that it supports. A deleted cluster whose volumes remain gets the version of its newest backup.
+        description: MySQL version or LTS series. If empty, it is the newest LTS release that the operator is known to accept. A deleted cluster whose volumes remain gets the version of its newest backup.
         value: ''
       - name: mycnf
         description: Server settings of a new cluster, as name=value pairs separated by semicolons. If empty, the defaults apply.
