@@ -4,16 +4,11 @@ from steps.backups.dump_format.needed_accounts import with_grantees
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.connection import query
 from steps.cluster.operations.standby_fence import Primary
-from steps.cluster.state.activity.load import OWN_SESSIONS_SQL
+from steps.cluster.state.activity.clients import application_clients
 from steps.cluster.state.operator.accounts import is_internal, names_in_secrets
 from steps.migration.other_writers import UNBOUND_ACCOUNTS, lasting_rows
 
 _ACCOUNTS = "SELECT CAST(user AS CHAR), CAST(host AS CHAR), account_locked = 'Y' FROM mysql.user ORDER BY 1, 2"
-_SESSIONS = """
-SELECT processlist_id, processlist_user FROM performance_schema.threads
-WHERE connection_type IS NOT NULL AND processlist_id <> CONNECTION_ID() AND processlist_command NOT LIKE 'Binlog Dump%'
-"""
-"""The sessions of clients. The threads of events also have a user, but no connection."""
 _PROCEDURES = """
 SELECT routine_schema, routine_name, definer FROM information_schema.routines
 WHERE routine_type = 'PROCEDURE' AND security_type = 'DEFINER' ORDER BY 1, 2
@@ -53,17 +48,12 @@ class Exemptions:
         ]
 
     def connected_users(self) -> list[str]:
-        """Return the exempt users that have a lasting session which is not a step's. This can include root."""
+        """Return the exempt users that have a lasting session of an application. This can include root."""
         users = {name.rpartition("@")[0] for name in self._exempt}
 
         def read() -> set[tuple[str, ...]]:
-            sessions = query(self._connection, _SESSIONS)
-            of_steps = dict(query(self._connection, OWN_SESSIONS_SQL))
-            return {
-                each
-                for each in sessions
-                if each[0] not in of_steps and each[1] in users and not self._is_internal(each[1])
-            }
+            clients = application_clients(self._connection, users, self._operator_accounts)
+            return {(str(each.id), each.user) for each in clients}
 
         return sorted({user for _, user in lasting_rows(read)})
 

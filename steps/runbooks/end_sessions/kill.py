@@ -5,7 +5,8 @@ import time
 from steps.clients.mysql.connection import Connection, query
 from steps.cluster.health.stalls.names import Kill
 from steps.cluster.operations.kill import kill_if_connected
-from steps.cluster.state.activity.load import OWN_SESSIONS_SQL, query_load
+from steps.cluster.state.activity.clients import application_clients
+from steps.cluster.state.activity.load import query_load
 from steps.cluster.state.activity.model import Owner, Session
 from steps.cluster.state.activity.read import POLL_SECONDS, query_session
 from steps.core.log import log
@@ -35,9 +36,9 @@ def end_named(connection: Connection, named: Named) -> Session | None:
 
 
 def idle_connections(connection: Connection, user: str, seconds: int) -> set[int]:
-    """Return the idle connections of an account, without those of Tiphys. They may hold a transaction or a lock."""
-    own = {session_id for session_id, _ in query(connection, OWN_SESSIONS_SQL)}
-    return {session_id for (session_id,) in query(connection, _IDLE, [user, seconds])} - own
+    """Return the idle connections of an application's account. They may hold a transaction or a lock."""
+    of_application = {client.id for client in application_clients(connection, [user])}
+    return {session_id for (session_id,) in query(connection, _IDLE, [user, seconds])} & of_application
 
 
 def close_if_unused(connection: Connection, pod: str, session_id: int, user: str, seconds: int) -> bool:

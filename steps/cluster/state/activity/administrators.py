@@ -7,10 +7,9 @@ administrator, whose writes then become errant transactions.
 from collections.abc import Collection
 
 from steps.clients.mysql.connection import Connection, Credentials, query
-from steps.cluster.state.activity.load import OWN_SESSIONS_SQL
+from steps.cluster.state.activity.clients import application_clients
 from steps.cluster.state.activity.model import NAMED_SESSIONS, printable
 from steps.cluster.state.activity.read import activity_session
-from steps.cluster.state.operator.accounts import ARCHIVER, is_internal
 from steps.cluster.state.topology import Member, Topology
 from steps.core.polling import poll
 from steps.core.text import join_names
@@ -29,10 +28,6 @@ SELECT CAST(user AS CHAR) FROM mysql.user WHERE (user, host) IN (SELECT user, ho
   SELECT 1 FROM information_schema.applicable_roles JOIN exempt e
   ON CAST(role_name AS BINARY) = CAST(e.user AS BINARY) WHERE is_mandatory = 'YES'
 )
-"""
-_CLIENTS = """
-SELECT processlist_id, processlist_user, processlist_host, processlist_db IS NOT NULL FROM performance_schema.threads
-WHERE connection_type IS NOT NULL AND processlist_id <> CONNECTION_ID() AND processlist_command NOT LIKE 'Binlog Dump%'
 """
 
 
@@ -65,21 +60,13 @@ def application_sessions(member: Member, credentials: Credentials, operator_acco
 
 def _watch(connection: Connection, users: set[str], operator_accounts: Collection[str] = ()) -> list[str]:
     """A short session without a default schema, such as that of a health check, does not count."""
-    users = {user for user in users if user != ARCHIVER and not is_internal(user, operator_accounts)}
-    readings = [_sessions_of(connection, users) for _ in poll(WATCH_SECONDS, interval=0.1)]
+    readings = [_sessions_of(connection, users, operator_accounts) for _ in poll(WATCH_SECONDS, interval=0.1)]
     lasting = readings[0].keys() & readings[-1].keys()
     with_schema = {session for reading in readings for session, has_schema in reading.items() if has_schema}
     return sorted(lasting | with_schema)
 
 
-def _sessions_of(connection: Connection, users: set[str]) -> dict[str, bool]:
-    """Describe each session of `users` that is not a step's, and return whether it has a default schema."""
-    before = {row[0] for row in query(connection, _CLIENTS) if row[1] in users}
-    # Only a session that outlasts this query is certain to be in its result if it is a step's.
-    of_others = before - {row[0] for row in query(connection, OWN_SESSIONS_SQL)} if before else set()
-    rows = query(connection, _CLIENTS) if of_others else []
-    return {
-        printable(f"session {number} of {user}@{host}"): bool(has_schema)
-        for number, user, host, has_schema in rows
-        if number in of_others
-    }
+def _sessions_of(connection: Connection, users: set[str], operator_accounts: Collection[str]) -> dict[str, bool]:
+    """Describe each application's session of `users`, and return whether it has a default schema."""
+    clients = application_clients(connection, users, operator_accounts)
+    return {printable(f"session {each.id} of {each.user}@{each.host}"): each.has_schema for each in clients}

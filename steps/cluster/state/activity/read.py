@@ -18,11 +18,12 @@ from steps.clients.mysql.connection import (
     query,
     session,
 )
+from steps.cluster.state.activity.clients import is_operator_session
 from steps.cluster.state.activity.load import OWN_SESSIONS_SQL, query_load, query_unless_switching
 from steps.cluster.state.activity.metadata_locks import MetadataLock, blocking_threads
 from steps.cluster.state.activity.model import MemberActivity, Owner, Session
 from steps.cluster.state.activity.row_locks import row_holders
-from steps.cluster.state.operator.accounts import ARCHIVER, is_internal
+from steps.cluster.state.operator.accounts import ARCHIVER
 from steps.cluster.state.topology import Member
 from steps.core.errors import StepError
 from steps.core.text import join_names
@@ -245,13 +246,16 @@ class _Rows:
         if innodb.state == "LOCK WAIT":
             requested.append(self._awaited_rows(thread.id, statement))
         blockers = self._blockers[thread.id] & self.threads.keys()
+        has_open_transaction = transaction is not None and transaction.spans_statements
+        keeps_locks = bool(locks) and thread.command == "Sleep"
+        holds_work = has_open_transaction or keeps_locks
         return Session(
             pod=pod,
             id=thread.session,
             user=thread.user,
             host=thread.host,
             client=self._clients.get(thread.session, ""),
-            owner=self._owner(thread),
+            owner=self._owner(thread, holds_work=holds_work),
             run=self._runs.get(thread.session, ""),
             work_id=min(starts, default=other_work),
             seconds=seconds,
@@ -287,7 +291,7 @@ class _Rows:
         writes = any(each.announces_write for each in self._locks[thread.id])
         return transaction if transaction and (transaction.spans_statements or writes) else None
 
-    def _owner(self, thread: _Thread) -> Owner:
+    def _owner(self, thread: _Thread, *, holds_work: bool) -> Owner:
         if thread.is_replication:
             return Owner.REPLICATION
         # The Performance Schema can show the scheduler's command as Connect, although the process list has Daemon.
@@ -295,7 +299,7 @@ class _Rows:
             return Owner.SERVER
         if thread.session in self._runs or thread.user == ARCHIVER:
             return Owner.TIPHYS
-        return Owner.OPERATOR if is_internal(thread.user) else Owner.APPLICATION
+        return Owner.OPERATOR if is_operator_session(thread.user, holds_work=holds_work) else Owner.APPLICATION
 
 
 def _id_list(ids: Collection[int]) -> str:

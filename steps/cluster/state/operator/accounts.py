@@ -23,6 +23,7 @@ from steps.core.errors import StepError
 from steps.core.log import log
 
 ARCHIVER = "tiphys_binlogs"
+LOCAL_ROOT = "localroot"
 ADMIN_KEYS = ("clusterAdminUsername", "clusterAdminPassword")
 ROUTER_KEYS = ("routerUsername", "routerPassword")
 """The keys of the user name and the password in the operator's Secrets."""
@@ -62,7 +63,7 @@ FIXED_NAMES = (
     "mysqlhealthchecker",
     "mysqlmetrics",
     "mysqlrouter",
-    "localroot",
+    LOCAL_ROOT,
     ARCHIVER,
 )
 
@@ -206,4 +207,4 @@ def _rejects(address: str, credentials: Credentials) -> bool:
 def sql_command(namespace: str, pod: str, sql: str) -> str:
     """Return the command with which a person runs SQL on a server, without a password."""
     scope = f" -n {namespace}" if namespace else ""
-    return f"kubectl exec {pod}{scope} -c mysql -- mysql -u localroot -e {shlex.quote(sql)}"
+    return f"kubectl exec {pod}{scope} -c mysql -- mysql -u {LOCAL_ROOT} -e {shlex.quote(sql)}"
