@@ -12,6 +12,7 @@ from steps.core.log import log
 from steps.drills.facts import kill_switch_message, read_kill_switch
 from steps.drills.faults.evidence import FaultTarget
 from steps.drills.faults.fault import Fault
+from steps.drills.faults.return_time import new_pod_seconds, restarted_server_seconds
 from steps.drills.faults.samples import GroupSnapshot
 from steps.drills.options import DrillParameters
 
@@ -19,17 +20,6 @@ WRITE_BUDGET_FACTOR, MIN_WRITE_LIMIT_SECONDS = 4.0, 120.0
 """The default abort limit for write downtime is four times the downtime budget, but at least 120 seconds."""
 KILL_SWITCH_INTERVAL = 1.0
 """Seconds between reads of the kill switch."""
-
-OPERATOR_SECONDS = 30.0
-"""Interval at which Oracle's operator retries a new pod that has not joined the group.
-
-See `delay=30` in on_pod_create, operator_cluster.py of 9.1.0-2.2.2.
-"""
-JOIN_SECONDS = 150.0
-"""Time allowed for one member to start, join and catch up. The operator rejoins members one at a time.
-
-With Oracle's operator, a busy machine and little data, this took 65 to 120 s.
-"""
 
 
 class KillSwitch(threading.Thread):
@@ -134,6 +124,11 @@ StopReason = Callable[[], str]
 """A callback that returns the reason to stop a drill, or an empty string to continue."""
 
 
-def recovery_timeout(fault: Fault, target: FaultTarget) -> float:
+def recovery_timeout(fault: Fault, target: FaultTarget, hold_seconds: float) -> float:
     """Return the seconds allowed to restore full redundancy, including the time for the old pod to terminate."""
-    return fault.termination_seconds(target) + OPERATOR_SECONDS + JOIN_SECONDS * len(target.all_targets)
+    termination_seconds = fault.termination_seconds(target)
+    if not fault.replaces_pod:
+        return termination_seconds + restarted_server_seconds(len(target.all_targets))
+    # A pod that can run only on the drained node is pending for as long as the fault lasts.
+    pending_seconds = fault.injection_timeout(target) + hold_seconds if fault.has_duration else 0.0
+    return termination_seconds + new_pod_seconds(pending_seconds)

@@ -69,8 +69,9 @@ timeout = option(
     "--timeout-seconds",
     type=click.FloatRange(0, 3600),
     default=0,
-    help="Seconds to wait for the group to recover. 0 means 180 s, plus the grace period if a pod is shut "
-    "down, plus 150 s for each additional member that the fault targets, and longer while a member is catching up.",
+    help="Seconds to wait for the group to recover. 0 means 180 s for a server that keeps its pod, plus 150 s for each "
+    "additional member that the fault targets. A deleted pod gets 381 s, and a drained one up to 630 s. The grace "
+    "period of a shutdown is added, and the wait continues while a member is catching up.",
 )
 abort_no_quorum = option(
     "--abort-no-quorum-seconds",

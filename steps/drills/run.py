@@ -241,7 +241,8 @@ class Drill:
 
         This is `timeout-seconds` if that is set, and otherwise the fault's default.
         """
-        return self._parameters.timeout_seconds or recovery_timeout(self._fault, target)
+        parameters = self._parameters
+        return parameters.timeout_seconds or recovery_timeout(self._fault, target, parameters.hold_seconds)
 
     def _make_ledger(self) -> WorkloadClients:
         address = self._context.cluster.kube.service_address(self._facts.cluster)

@@ -79,7 +79,7 @@ spec:
         description: 'Measuring: seconds to keep measuring after the group has recovered.'
         value: "2"
       - name: timeout-seconds
-        description: 'Measuring: seconds to wait for the group to recover. 0 means 180 s, plus the grace period if a pod is shut down, plus 150 s for each additional member that the fault targets, and longer while a member is catching up.'
+        description: 'Measuring: seconds to wait for the group to recover. 0 means 180 s for a server that keeps its pod, plus 150 s for each additional member that the fault targets. A deleted pod gets 381 s, and a drained one up to 630 s. The grace period of a shutdown is added, and the wait continues while a member is catching up.'
         value: "0"
       - name: write-interval-ms
         description: 'Measuring: interval between the writes or reads of each client, in milliseconds.'

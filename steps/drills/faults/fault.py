@@ -50,6 +50,7 @@ class Fault:
         event: Past-tense description for the report, such as "the primary was killed".
         impact: What clients will notice, as a sentence for the plan that is approved.
         removes_member: Whether the fault temporarily removes a member, in which case the rest must keep quorum.
+        replaces_pod: Whether the target's pod is deleted, so that the operator must notice a new one.
         outage: Whether the fault removes quorum and blocks all writes until the group is repaired. Such a fault
             requires `allow-outage`, and the no-quorum and no-primary abort limits do not apply to it.
         has_duration: Whether the fault stays active until `stop` is called after `hold-seconds`.
@@ -59,6 +60,7 @@ class Fault:
     event = ""
     impact = "Writes fail until another member is the primary, and the primary's clients must reconnect."
     removes_member = True
+    replaces_pod = False
     has_duration = False
     outage = False
 

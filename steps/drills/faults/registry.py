@@ -68,6 +68,7 @@ class DeletePod(_GracefulShutdown):
 
     name = "delete-pod"
     event = "the primary's pod was deleted"
+    replaces_pod = True
 
     def cluster_preconditions(self, context: FaultContext, target: FaultTarget) -> list[str]:
         return context.administrator_refusals()

@@ -248,7 +248,7 @@ class OldVolumes:
             return pending
         refuse_initial_data(self.cluster.read())  # A sync may have added the field since the plan.
         self._admit_operator(survey, first, operator)
-        return "waiting for the operator's next attempt, due within 30 s"
+        return "waiting for the operator's next attempt, which can take five minutes"
 
     def _preserve_transactions(self, survey: _OldVolumes, first: str) -> str:
         """Return an empty string once the operator can overwrite the other servers without losing a transaction."""

@@ -20,6 +20,7 @@ from steps.core import polling
 from steps.core.declare import SCRATCH_VOLUME
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
+from steps.drills.faults.return_time import new_pod_seconds
 
 DISPOSABLE_EMPTY_DIRS = {
     WORKFLOW_LABEL: ("var-run-argo", "tmp-dir-argo", "input-artifacts", SCRATCH_VOLUME),
@@ -42,8 +43,6 @@ MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 DEFAULT_GRACE_SECONDS = 30
 MARGIN_SECONDS = 30
 """Time beyond the grace period for the kubelet to stop containers, unmount volumes and notify the API server."""
-REJOIN_SECONDS = 180
-"""Time allowed for a killed server to rejoin its group. We measured 50 to 80 s, and 190 s with two servers killed."""
 PARALLEL = 16
 """Maximum number of concurrent eviction requests."""
 RETRY_SECONDS = (0.25, 2.0)
@@ -192,7 +191,7 @@ def drain_timeout(decisions: Sequence[Decision]) -> int:
     server must wait until the previous one has rejoined the group.
     """
     longest = max((decision.seconds for decision in decisions if decision.action is Action.EVICT), default=0)
-    return 2 * longest + MARGIN_SECONDS + servers_that_wait(decisions) * (longest + REJOIN_SECONDS)
+    return 2 * longest + MARGIN_SECONDS + servers_that_wait(decisions) * (longest + new_pod_seconds())
 
 
 def servers_that_wait(decisions: Sequence[Decision]) -> int:

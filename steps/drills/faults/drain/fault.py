@@ -47,6 +47,7 @@ class DrainNode(Fault):
 
     name = NAME
     impact = "The clients of each evicted server or Router must reconnect, and writes pause if the primary moves."
+    replaces_pod = True
     has_duration = True
 
     def __init__(self, inventory: NodeInventory, options: DrainOptions) -> None:

@@ -18,7 +18,9 @@ from steps.cluster.model.policy.declaration import PROTECTED
 from steps.cluster.model.policy.declared import Declarations
 from steps.cluster.model.policy.production import is_production, is_protected
 from steps.cluster.model.resource import Cluster
-from steps.drills.faults.drain.eviction import REJOIN_SECONDS
+
+REJOIN_SECONDS = 180
+"""Time allowed for a killed server to rejoin its group. We measured 50 to 80 s, and 190 s with two servers killed."""
 
 Key = tuple[str, str]
 """Namespace and name of an InnoDBCluster."""

@@ -11,6 +11,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import Refused, Temporary
+from steps.drills.faults.drain.fault import DrainNode
 from steps.drills.faults.evidence import FaultTarget
 from steps.drills.faults.fault import Fault, FaultContext
 from steps.drills.faults.registry import FAULTS
@@ -83,6 +84,24 @@ def test_recovery_timeout_depends_on_the_fault_and_grace_period(
     assert fault == "quorum-loss" or drill._wait_seconds(slow) == drill._wait_seconds(target) + 480.0
     given = Drill(facts(), CONTEXT, FAULTS[fault], DrillParameters(timeout_seconds=60.0))
     assert given._wait_seconds(slow) == 60.0, "an explicit timeout takes precedence"
+
+
+OPERATOR_ATTEMPTS = (30, 90, 210, 450, 750, 1050, 1350)
+"""The ages of a new pod at which operator 26.10 looks at it, give or take 10%."""
+LONGEST_JOIN_SEEN = 120
+
+
+class Drained(Fault):
+    replaces_pod = DrainNode.replaces_pod
+    has_duration = DrainNode.has_duration
+
+
+@pytest.mark.parametrize("start_seconds", [20, 100, 150])
+@pytest.mark.parametrize(("fault", "pending"), [(FAULTS["delete-pod"], 0), (Drained(), 120), (Drained(), 600)])
+def test_slow_pod_has_time_for_the_next_attempt_of_the_operator(fault: Fault, pending: int, start_seconds: int) -> None:
+    drill = Drill(facts(), CONTEXT, fault, DrillParameters(hold_seconds=pending))
+    noticed_at = next(age for age in OPERATOR_ATTEMPTS if age >= pending + start_seconds)
+    assert drill._wait_seconds(replace(OPERATOR_POD, grace_seconds=0)) >= noticed_at + LONGEST_JOIN_SEEN
 
 
 def test_application_is_blamed_only_if_the_cluster_is_steady(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,7 +8,6 @@ import pytest
 from steps.clients.kube.errors import NotFound
 from steps.drills.faults.drain.eviction import (
     MARGIN_SECONDS,
-    REJOIN_SECONDS,
     Action,
     Decision,
     Policy,
@@ -112,7 +111,7 @@ def test_timeout_includes_a_rejoin_for_a_second_server_of_a_cluster() -> None:
     ]
     alone, together = [server, *others[1:]], [server, *others]
     assert drain_timeout(alone) == 240 + MARGIN_SECONDS
-    assert drain_timeout(together) == 240 + MARGIN_SECONDS + 120 + REJOIN_SECONDS
+    assert drain_timeout(together) == 240 + MARGIN_SECONDS + 120 + 381
 
 
 def test_pods_with_the_longest_grace_period_are_evicted_first() -> None:
