@@ -14,7 +14,7 @@ from steps.cluster.health.servers import is_full
 from steps.cluster.model.client import CLUSTERS, Kube
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator import log as operator_log
-from steps.cluster.model.operator import names
+from steps.cluster.model.operator import names, own_pods
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.references import references
 from steps.cluster.state.login import find_login
@@ -36,7 +36,6 @@ from steps.orchestration.incident_analysis.redact import secret_values
 LOG_LINES, LOG_BYTES = 5000, 2 * 2**20
 OPERATOR_LINES, OPERATOR_BYTES = 20000, 8 * 2**20
 EVENTS_PER_OBJECT = 200
-OPERATOR = "mysql-operator"
 
 NODE_GRANT = "Ask an administrator to run `tiphys install -n {namespace} --only-node-permissions`."
 OPERATOR_GRANT = "Ask an administrator to apply manifests/examples/operator-log.yaml (see docs/incident-report.md)."
@@ -200,9 +199,9 @@ class Collector:
 
     def _operator_log(self, gaps: list[Gap]) -> str:
         kube = self._cluster.kube.within(self._operator_namespace)
-        pods = [pod for pod in kube.all("pods") if name_of(pod).startswith(OPERATOR)]
+        pods = [pod for pod in kube.all("pods") if own_pods.is_operator_pod(pod)]
         if not pods:
-            raise StepError(f"Namespace {kube.namespace} has no pod whose name starts with {OPERATOR}.")
+            raise StepError(f"Namespace {kube.namespace} has no pod with the container {own_pods.CONTAINER}.")
         runs = sorted((run, previous) for pod in pods[:3] for run, previous, _ in container_runs(pod))
         limits = (OPERATOR_LINES, OPERATOR_BYTES)
         text = "".join(_tail(kube, run, previous, limits, "Log of the operator", gaps) for run, previous in runs)

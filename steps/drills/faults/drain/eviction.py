@@ -16,6 +16,7 @@ from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import abandoning_finalizers, release_command
 from steps.clients.kube.workflows import WORKFLOW_LABEL
 from steps.cluster.model.client import CLUSTER_LABEL, Kube
+from steps.cluster.model.operator import own_pods
 from steps.core import polling
 from steps.core.declare import SCRATCH_VOLUME
 from steps.core.errors import StepError, Temporary
@@ -28,13 +29,11 @@ DISPOSABLE_EMPTY_DIRS = {
     "sensor-name": ("tmp",),
     "eventbus-name": ("pid",),
     "app=argo-server": ("tmp",),
-    "name=mysql-operator": ("mysqlsh-home", "tmpdir"),
 }
 """Names of emptyDir volumes that are safe to discard, keyed by pod label (``name`` or ``name=value``).
 
-These volumes belong to Argo Workflows steps (including Tiphys's scratch volume), Argo Events, the Argo server and
-Oracle's operator (deploy-operator.yaml of 9.1.0-2.2.2). The emptyDir in which an EventBus without a volume claim stores
-its events is deliberately not listed.
+These volumes belong to Argo Workflows steps (including Tiphys's scratch volume), Argo Events and the Argo server. The
+emptyDir in which an EventBus without a volume claim stores its events is deliberately not listed.
 """
 FINISHED = "has finished"
 """Reason for skipping a pod whose containers have all terminated. Evicting it would delete its logs."""
@@ -133,6 +132,14 @@ def decide(pods: Sequence[Object], policy: Policy) -> list[Decision]:
     return sorted(decisions, key=lambda decision: (decision.namespace, decision.pod))
 
 
+def _disposable_volumes(pod: Object) -> set[str]:
+    if own_pods.is_operator_pod(pod):
+        return set(own_pods.SCRATCH_VOLUMES)
+    labels = Meta(pod).labels
+    selectors = {*labels, *(f"{name}={value}" for name, value in labels.items())}
+    return {name for label, names in DISPOSABLE_EMPTY_DIRS.items() if label in selectors for name in names}
+
+
 def _decide(pod: Object, policy: Policy) -> Decision:
     meta, spec = pod["metadata"], pod.get("spec") or {}
     namespace, labels = str(meta.get("namespace", "")), meta.get("labels") or {}
@@ -167,8 +174,7 @@ def _decide(pod: Object, policy: Policy) -> Decision:
     is_of_cluster = namespace == policy.namespace and labels.get(CLUSTER_LABEL) == policy.cluster
     volumes = [str(volume["name"]) for volume in spec.get("volumes") or [] if "emptyDir" in volume]
     # Ignore disposable emptyDir volumes. Otherwise, any Sensor or running Argo step on the node would block the drain.
-    selectors = {*labels, *(f"{name}={value}" for name, value in labels.items())}
-    disposable = {name for label, names in DISPOSABLE_EMPTY_DIRS.items() if label in selectors for name in names}
+    disposable = _disposable_volumes(pod)
     volumes = [name for name in volumes if name not in disposable]
     if volumes and not is_of_cluster and not policy.empty_dir:
         return decision(

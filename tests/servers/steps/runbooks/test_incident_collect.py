@@ -32,12 +32,14 @@ PASSWORD = "Ti7-correct-horse"
 SINCE = datetime.now(UTC) - timedelta(hours=1)
 
 
-def add_pod(api: ApiServer, kube: Kube, name: str, status: dict[str, Any], logs: dict[str, str]) -> None:
+def add_pod(
+    api: ApiServer, kube: Kube, name: str, status: dict[str, Any], logs: dict[str, str], container: str = "mysql"
+) -> None:
     manifest = pod(name, kube.namespace, nodeName="node-1")
-    manifest["spec"]["containers"][0]["name"] = "mysql"
+    manifest["spec"]["containers"][0]["name"] = container
     manifest["metadata"]["labels"] = {"mysql.oracle.com/cluster": "demo", "component": "mysqld"}
     folder = api.home / "pods" / kube.create("pods", manifest)["metadata"]["uid"]
-    statuses = {"podIP": ADDRESS, "containerStatuses": [{"name": "mysql", "restartCount": 1, **status}]}
+    statuses = {"podIP": ADDRESS, "containerStatuses": [{"name": container, "restartCount": 1, **status}]}
     kube.patch("pods", name, {"status": statuses}, subresource="status")
     folder.mkdir(parents=True)
     for file, text in logs.items():
@@ -55,8 +57,8 @@ def cluster(api: ApiServer, kube: Kube) -> None:
     last = "".join(f"line {number}\n" for number in range(1000)) + f"last words {PASSWORD}\n"
     add_pod(api, kube, "demo-0", status, {"mysql.log": last, "mysql.prev.log": "the run before\n"})
     kube.create("namespaces", {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "mysql-operator"}})
-    logs = {"mysql.log": "diag instance demo-0\ndiag instance shop-0\n"}
-    add_pod(api, kube.within("mysql-operator"), "mysql-operator-abc", {"state": {"running": {}}}, logs)
+    logs = {"mysql-operator.log": "diag instance demo-0\ndiag instance shop-0\n"}
+    add_pod(api, kube.within("mysql-operator"), "renamed-abc", {"state": {"running": {}}}, logs, "mysql-operator")
 
 
 @pytest.fixture
