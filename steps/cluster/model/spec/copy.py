@@ -196,8 +196,12 @@ def _rename_labels(spec: dict[str, Any], old: str, new: str) -> None:
 
 
 def separate_keyring(spec: dict[str, Any], name: str) -> None:
-    """Give a copied cluster its own keyring file, so that it does not overwrite the source cluster's keys."""
+    """Give a copied cluster its own keyring file or Vault path, so that it does not overwrite the source cluster's keys."""
     for kind in ("file", "encryptedFile"):
         keyring = lookup(spec, "keyring", kind)
         if keyring and not keyring.get("readOnly") and not {"secret", "configMap"} & set(keyring.get("storage", ())):
             keyring["fileName"] = f"{keyring.get('fileName', 'mysql_keyring')}-{name}"
+    vault = lookup(spec, "keyring", "hashicorp")
+    if vault and vault.get("storePath"):
+        # A path below the source's would appear in the source's list of keys.
+        vault["storePath"] = f"{vault['storePath'].rstrip('/')}-{name}"

@@ -10,10 +10,13 @@ from steps.core.documents import walk
 _REFERENCES = {
     "Secret": re.compile(
         r"tlsCASecretName|(router\.)?tlsSecretName|metrics\.tlsSecret|keyring\.encryptedFile\.password"
-        r"|keyring\.oci\.(keySecret|caCertificate)|.*\.secretName"
+        r"|keyring\.oci\.(keySecret|caCertificate)|keyring\.kmip\.configuration"
+        r"|keyring\.hashicorp\.auth\.(approle\.authSecret|token\.tokenSecret)|.*\.secretName"
         r"|(.*\.)?(imagePullSecrets\[\]|secret|secretRef|secretKeyRef|nodePublishSecretRef)\.name"
     ),
-    "ConfigMap": re.compile(r"metrics\.webConfig|.*\.(configMap|configMapRef|configMapKeyRef)\.name"),
+    "ConfigMap": re.compile(
+        r"metrics\.webConfig|keyring\.hashicorp\.caCertificate|.*\.(configMap|configMapRef|configMapKeyRef)\.name"
+    ),
     "ServiceAccount": re.compile(r"serviceAccountName|(router\.)?podSpec\.serviceAccount(Name)?"),
     "PersistentVolumeClaim": re.compile(r".*\.persistentVolumeClaim\.claimName"),
 }

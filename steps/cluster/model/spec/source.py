@@ -44,7 +44,7 @@ _OBJECTS = re.compile(
     r"|datadirVolumeClaimTemplate\.resources(\.requests)?"
 )
 _LISTS = re.compile(r"(router\.)?podSpec\.(containers|initContainers|volumes)")
-_TEXTS = re.compile(r"router\.tlsSecretName|keyring\.\w+\.fileName")
+_TEXTS = re.compile(r"router\.tlsSecretName|keyring\.\w+\.(fileName|storePath)")
 
 
 @dataclass(frozen=True)

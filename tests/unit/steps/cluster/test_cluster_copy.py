@@ -121,6 +121,27 @@ def test_scratch_cluster_has_the_account_but_its_own_keyring():
     assert list(scratch_fields(stored(keyring={"oci": {"keySecret": "oci"}}), "scratch")["keyring"]) == ["file"]
 
 
+def test_copy_does_not_share_the_vault_path_of_its_source():
+    source = stored(keyring={"hashicorp": {"serverUrl": "https://vault:8200", "storePath": "/v1/kv/shop/"}})
+    assert spec_for(source, "copy")[0]["keyring"]["hashicorp"]["storePath"] == "/v1/kv/shop-copy"
+    assert spec_for(source, "shop")[0]["keyring"]["hashicorp"]["storePath"] == "/v1/kv/shop/"
+
+
+@pytest.mark.parametrize(
+    ("keyring", "kind"),
+    [
+        ({"kmip": {"configuration": "tiphys-keys", "server": "okv:5696"}}, "Secret"),
+        ({"hashicorp": {"auth": {"approle": {"authSecret": "tiphys-keys"}}}}, "Secret"),
+        ({"hashicorp": {"auth": {"token": {"tokenSecret": "tiphys-keys"}}}}, "Secret"),
+        ({"hashicorp": {"caCertificate": "tiphys-keys"}}, "ConfigMap"),
+    ],
+)
+def test_objects_of_a_remote_keyring_are_references(keyring, kind):
+    spec = {"keyring": stored(keyring=keyring).spec["keyring"]}
+    assert references(spec) == [(kind, "tiphys-keys")]
+    assert excessive_access(spec) == [f"{kind} tiphys-keys"]
+
+
 def test_optional_reference_is_not_required():
     sources = [{"secretRef": {"name": "needed"}}, {"configMapRef": {"name": "extra", "optional": True}}]
     assert references(container(envFrom=sources)) == [("Secret", "needed")]
