@@ -126,12 +126,13 @@ class ArchiveFeed:
         )
 
     def _edit(self, transaction: Transaction, piece: Piece, reader: Scanner, output: OutputLog) -> Iterator[Event]:
-        head = list(islice(transaction.events, 2))
+        meaningful = (event for event in transaction.events if not event.is_ignorable)
+        head = list(islice(meaningful, 2))
         if self._withhold(transaction.gtid, reader, head[-1]):
             return
         yield from output.continue_from(piece.source, reader)
         start = Position(piece.number, reader.index)
-        events: Iterator[Event] = chain(head, transaction.events)
+        events: Iterator[Event] = chain(head, meaningful)
         if not self._rolls_back_prepared(transaction.gtid, head, reader.checksum_bytes):
             events = edit_transaction(self._script, start, events, reader.checksum_bytes)
         yield from map(output.rewrite, events)

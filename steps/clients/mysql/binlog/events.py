@@ -28,6 +28,8 @@ CHECKSUM_BYTES = 4
 CHUNK_BYTES = 1 << 20
 
 _BETWEEN_TRANSACTIONS = frozenset({STOP, ROTATE, FORMAT_DESCRIPTION, HEARTBEAT, PREVIOUS_GTIDS, HEARTBEAT_V2})
+_IGNORABLE, _LAST_KNOWN_TYPE = 28, TAGGED_GTID
+_FLAGS_OFFSET, _MAY_BE_IGNORED = 17, 0x80
 _ORIGINAL_TIME_OFFSET = HEADER.size + 49
 """Offset of the original commit timestamp in a GTID event.
 
@@ -56,6 +58,13 @@ class Event(NamedTuple):
     @property
     def type(self) -> int:
         return self.data[4]
+
+    @property
+    def is_ignorable(self) -> bool:
+        """Whether the event's type has no known meaning, and its header permits a reader to skip it."""
+        code = self.data[4]
+        is_unknown = code > _LAST_KNOWN_TYPE or code == _IGNORABLE
+        return is_unknown and bool(self.data[_FLAGS_OFFSET] & _MAY_BE_IGNORED)
 
 
 @dataclass(slots=True)
@@ -107,7 +116,7 @@ class BinlogReader:
                 events = self._events(event, size - length)
                 yield Transaction(gtid, from_microseconds(microseconds), size, events)
                 _drain(events)
-            elif event.type in _BETWEEN_TRANSACTIONS:
+            elif event.type in _BETWEEN_TRANSACTIONS or event.is_ignorable:
                 yield event
                 _drain(event.rest)
             else:

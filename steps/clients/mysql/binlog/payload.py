@@ -16,11 +16,12 @@ def plain_events(events: Iterable[Event], checksum_bytes: int) -> Iterator[Event
     """Yield the events, replacing each compressed transaction with the events that it contains.
 
     The inner events have no checksums. They are padded with zeros, so that all events have the same layout.
+    Ignorable events are left out.
     """
     for event in events:
         if event.type == PAYLOAD:
-            yield from _expand(event, checksum_bytes)
-        else:
+            yield from (inner for inner in _expand(event, checksum_bytes) if not inner.is_ignorable)
+        elif not event.is_ignorable:
             yield event
 
 

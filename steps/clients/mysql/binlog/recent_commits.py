@@ -139,4 +139,4 @@ def _commit(transaction: Transaction, reader: BinlogReader) -> Commit:
 def _is_change(event: Event, reader: BinlogReader) -> bool:
     if event.type == QUERY:
         return reader.statement(event)[1] not in ("BEGIN", "COMMIT")
-    return event.type not in (GTID, TAGGED_GTID, XID, VIEW_CHANGE)
+    return event.type not in (GTID, TAGGED_GTID, XID, VIEW_CHANGE) and not event.is_ignorable

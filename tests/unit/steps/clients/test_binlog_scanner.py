@@ -11,8 +11,19 @@ import pytest
 import zstandard
 
 from steps.backups.binlogs.impact.script import OMIT_ROWS, UNCHANGED, Position, Script
+from steps.backups.binlogs.two_phase import Part, Phase
 from steps.clients.mysql.binlog import scanner
-from steps.clients.mysql.binlog.events import FORMAT_DESCRIPTION, GTID, HEADER, PAYLOAD, QUERY, XID, Transaction
+from steps.clients.mysql.binlog.events import (
+    CHUNK_BYTES,
+    FORMAT_DESCRIPTION,
+    GTID,
+    HEADER,
+    PAYLOAD,
+    QUERY,
+    XID,
+    CorruptBinlog,
+    Transaction,
+)
 from steps.clients.mysql.binlog.row_images import CASCADES_LOGGED, END_OF_STATEMENT
 from steps.clients.mysql.binlog.rows import TABLE_MAP
 from steps.clients.mysql.binlog.scanner import Batch, Handling, Screen, pack_events, unpack_events
@@ -33,6 +44,8 @@ from tests.help.uncompiled import uncompiled
 SOURCES = [str(uuid.UUID(int=number)) for number in (1, 2)]
 TABLES = "abcd"
 INSERT, UPDATE, DELETE, ROWS_QUERY = 30, 31, 32, 29
+FUTURE = 43
+"""An event type that no release has yet. `Log` marks it as ignorable."""
 LAST = END_OF_STATEMENT | CASCADES_LOGGED
 BUFFERS = [64, 700, 5000, 1 << 20]
 
@@ -46,7 +59,8 @@ class Log:
         self.gtids = []
 
     def encode(self, kind, body, checksum_bytes, server_id=1):
-        data = HEADER.pack(7, kind, server_id, HEADER.size + len(body) + checksum_bytes, 99, 0) + body
+        flags = 0x80 if kind == FUTURE else 0
+        data = HEADER.pack(7, kind, server_id, HEADER.size + len(body) + checksum_bytes, 99, flags) + body
         return data + crc32(data).to_bytes(4, "little")[:checksum_bytes]
 
     def add(self, events, source=SOURCES[0], number=None, original=None, server_id=1, compress=False):
@@ -246,3 +260,42 @@ def test_damaged_packets_are_not_read_past_their_end():
             events, size = unpack_events(bytes(changed))
         with without_batches():
             assert received(bytes(changed[:size]), 64)[0] == events
+
+
+def replayed_types(log, buffer_size=5000):
+    events = assert_feeds_alike(log.data, buffer_size, GtidSet.of(log.gtids), Script())
+    return [event[4] for event in events]
+
+
+@pytest.mark.parametrize(("buffer_size", "size"), [(64, 20), (5000, 20), (5000, 2 * CHUNK_BYTES)])
+def test_ignorable_event_between_transactions_is_skipped(buffer_size, size):
+    log = Log().add(change("a"))
+    log.data += log.encode(FUTURE, bytes(size), log.checksum_bytes)
+    log.add(change("b"))
+    assert [each.gtid for each in new_scanner(log.data, buffer_size).transactions()] == log.gtids
+    assert_scans_alike(log.data, buffer_size)
+    assert replayed_types(log, buffer_size) == replayed_types(Log().add(change("a")).add(change("b")))
+
+
+@pytest.mark.parametrize("kind", [FUTURE + 1, ROWS_QUERY])
+def test_other_event_between_transactions_is_corruption(kind):
+    log = Log()
+    with pytest.raises(CorruptBinlog, match="outside of any transaction"):
+        list(new_scanner(log.data + log.encode(kind, bytes(20), log.checksum_bytes), 5000))
+
+
+@pytest.mark.parametrize("compress", [False, True])
+@pytest.mark.parametrize("position", [0, 1, 3])
+def test_ignorable_event_in_a_transaction_is_not_replayed(position, compress):
+    events = change("a")
+    events.insert(position, (FUTURE, bytes(20)))
+    log = Log().add(events, compress=compress)
+    assert_scans_alike(log.data, 5000)
+    assert replayed_types(log) == replayed_types(Log().add(change("a")))
+
+
+def test_ignorable_event_does_not_hide_the_first_statement():
+    prepared = Log().add([(FUTURE, b""), query(b"XA START X'61',X'',1")])
+    events = next(new_scanner(prepared.data, 5000).transactions()).events
+    assert Part(events, prepared.checksum_bytes).phase is Phase.PREPARE
+    assert QUERY not in replayed_types(Log().add([(FUTURE, b""), query(b"DROP USER 'mysqladmin'@'%'")]))
