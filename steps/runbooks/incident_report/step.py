@@ -18,6 +18,7 @@ from steps.cluster.health.stalls import findings, routers
 from steps.cluster.health.stalls.screen import screen
 from steps.cluster.model import client
 from steps.cluster.model.handle import ClusterHandle
+from steps.cluster.model.operator import own_pods
 from steps.cluster.model.policy.auto_repair import RepairPolicy
 from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.state.waiting import FAILOVER_SECONDS
@@ -33,7 +34,7 @@ from steps.core.text import sentence
 from steps.orchestration.diagnosis.diagnose import Diagnosis
 from steps.orchestration.incident_analysis import present, report
 from steps.orchestration.incident_analysis.cause import Cause, diagnose
-from steps.orchestration.incident_analysis.collect import OPERATOR, Collector
+from steps.orchestration.incident_analysis.collect import Collector
 from steps.orchestration.incident_analysis.evidence import Evidence
 from steps.orchestration.incident_analysis.redact import Redactor, inline_secrets
 from steps.orchestration.incident_analysis.signs import Kind
@@ -83,7 +84,7 @@ class IncidentReportOptions(TargetOptions):
     )
     operator_namespace: str = option_field(
         type=NAMESPACE_NAME,
-        default=OPERATOR,
+        default=own_pods.DEFAULT_NAMESPACE,
         help="Namespace of the MySQL operator, whose log is read if that is allowed.",
     )
 

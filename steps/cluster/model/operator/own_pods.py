@@ -3,6 +3,7 @@
 from steps.clients.kube.api import Object
 from steps.core.documents import lookup
 
+DEFAULT_NAMESPACE = "mysql-operator"
 CONTAINER = "mysql-operator"
 """The operator's container. The chart's `deployment.name` changes the pod's name and labels, but not this name."""
 SCRATCH_VOLUMES = ("mysqlsh-home", "tmpdir")
