@@ -18,6 +18,9 @@ SELECT CONCAT_WS(',', partition_expression, subpartition_expression) FROM inform
 
 
 def unfit_table(source: Connection, table: TableInfo) -> Blocker | None:
+    if table.has_masking_policy:
+        seen = f"table {quoted(table.schema)}.{quoted(table.name)} has a masking policy, so its copy could be masked"
+        return Blocker.of(seen, "remove the policy from its columns for the move, or exclude the schema")
     if table.has_key and table.engine == "InnoDB":
         return None
     name = [table.schema, table.name]

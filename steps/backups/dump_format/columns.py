@@ -60,7 +60,8 @@ _DIGITS = re.compile(r"(?:float|double)\((\d+),(\d+)\)")
 
 COLUMN_PARTS = (
     "column_name, data_type, is_nullable = 'YES', generation_expression <> ''"
-    " AND extra NOT LIKE '%%DEFAULT_GENERATED%%', COALESCE(character_set_name, ''), column_type"
+    " AND extra NOT LIKE '%%DEFAULT_GENERATED%%', COALESCE(character_set_name, ''), column_type,"
+    " extra LIKE '%%MASKING POLICY%%'"
 )
 """The select list of an `information_schema.columns` query whose rows `parse_columns` can parse.
 
@@ -89,6 +90,7 @@ class Column:
     charset: str = ""
     definition: str = ""
     """The full column type, as shown in information_schema."""
+    has_masking_policy: bool = False
 
     @property
     def labels(self) -> tuple[str, ...]:
@@ -196,8 +198,10 @@ def primary_key_of(rows: Iterable[Sequence[Any]], columns: Sequence[Column]) -> 
 def parse_columns(rows: Iterable[Sequence[Any]]) -> list[Column]:
     """Parse the result of COLUMNS_SQL."""
     return [
-        Column(str(name), as_text(kind), bool(null), bool(generated), as_text(charset), as_text(definition))
-        for name, kind, null, generated, charset, definition in rows
+        Column(
+            str(name), as_text(kind), bool(null), bool(generated), as_text(charset), as_text(definition), bool(masked)
+        )
+        for name, kind, null, generated, charset, definition, masked in rows
     ]
 
 

@@ -113,6 +113,10 @@ class TableInfo:
         """The columns whose values are dumped. Generated columns are recomputed during a restore."""
         return [column for column in self.columns if not column.generated]
 
+    @property
+    def has_masking_policy(self) -> bool:
+        return any(column.has_masking_policy for column in self.columns)
+
 
 @dataclass(frozen=True)
 class SchemaInfo:

@@ -31,6 +31,7 @@ from steps.backups.dump_format.server_schema import (
 )
 from steps.backups.dump_format.source_settings import SourceSettings, read_settings
 from steps.backups.dump_format.stored_columns import read_time_zone
+from steps.backups.dumping.masked_columns import require_unmasked
 from steps.backups.dumping.snapshot import Snapshot
 from steps.backups.dumping.table_versions import TableVersions
 from steps.backups.dumping.workers import Reader, ReaderStopped, TableTask, TaskQueue
@@ -127,10 +128,12 @@ def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions
 
     Raises:
         BadParameters: An include pattern matches nothing.
+        Refused: A table has a masking policy.
     """
     order = order if sealed else replace(order, exact_json=False)  # Only tiphys.json can list the types files.
     catalog = read_schemas(moment.control, order.selection)
     check_include(catalog, order.selection, read_existing_objects(moment.control))
+    require_unmasked(catalog)
     names = _base_names(catalog)
     data = sum(table.rows * table.row_bytes for schema in catalog for table in schema.tables)
     # Use smaller chunks for a small database, so that every reader has work.

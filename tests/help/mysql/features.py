@@ -11,6 +11,7 @@ INTRODUCED = {
     "CREATE VIEW IF NOT EXISTS": (9, 1),
     "libraries": (9, 2),
     "logged cascades": (9, 6),
+    "MASKING POLICY": (9, 7),
 }
 """The first release series that has each feature."""
 
