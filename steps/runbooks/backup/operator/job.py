@@ -7,28 +7,33 @@ after 10 s (`backup_objects.py` in operator 9.1.0-2.2.2; `job_controller.go` in 
 """
 
 import math
+import signal
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from steps.backups.dumping.primary_lock import block_ddl
 from steps.backups.dumping.snapshot import LOCK_TIMEOUT_SECONDS
 from steps.backups.dumping.watchdog import watch_snapshot
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
-from steps.clients.kube.pods import name_of
+from steps.clients.kube.pods import container_statuses, name_of
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import BACKUPS, Kube
 from steps.cluster.operations.mysqlbackup import MySQLBackupStatus
 from steps.cluster.state.topology import Topology
 from steps.core import polling
+from steps.core.documents import lookup
 from steps.core.errors import StepError, TimedOut
 from steps.core.log import log
 from steps.runbooks.backup.operator.files import bytes_written, is_finished, remove_files
 
 POD_EXIT_SECONDS = 8.0
 """Timeout for a pod to exit after it reports a failure. It is shorter than the Job's 10 s retry delay."""
+MAX_ATTEMPTS = 2
+_SIGNAL_EXIT_CODE = 128
+"""A process that a signal has ended exits with this number plus the signal's."""
 
 # The Job logs in with the operator's own account (backup_main.py), so its sessions are identified by the address of the
 # one that locks the server. Background threads inherit the user and address of the session that started them.
@@ -67,7 +72,7 @@ class JobFailed(StepError):
     """The operator's backup Job failed."""
 
 
-def wait_for_completion(  # noqa: C901
+def wait_for_completion(
     kube: Kube, bucket: Bucket, name: str, patience: Timeouts, check: Callable[[], None] = lambda: None
 ) -> MySQLBackupStatus:
     """Wait until a MySQLBackup is Completed, measuring progress by the size of the dump in the bucket.
@@ -82,10 +87,8 @@ def wait_for_completion(  # noqa: C901
     started = last_progress = last_measured = polling.now()
     written, status, retry = 0, None, _JobRetry(kube, bucket, name, patience.again)
     for _ in polling.poll(math.inf, interval=patience.look):
-        try:
-            current = MySQLBackupStatus.of(kube.get(BACKUPS, name))
-        except NotFound:
-            raise JobFailed(f"MySQLBackup {name} was deleted while it was running.") from None
+        reading = _read_status(kube, name)
+        current = reading.status
         check()
         now = polling.now()
         if current.status != status:
@@ -98,7 +101,7 @@ def wait_for_completion(  # noqa: C901
                     "be supported."
                 )
             return current
-        if current.status == "Error" and not retry.is_expected(current):
+        if current.status == "Error" and not retry.is_expected(reading):
             raise JobFailed(
                 f"The operator's backup failed: {current.reason}. See `kubectl -n {kube.namespace} describe mbk "
                 f"{name}` and `kubectl -n {kube.namespace} logs -l job-name={name}`, or use method=tiphys."
@@ -123,6 +126,55 @@ def wait_for_completion(  # noqa: C901
     raise AssertionError("unreachable: the polling loop has no deadline")
 
 
+@dataclass(frozen=True)
+class _Reading:
+    """A MySQLBackup and its Job.
+
+    Attributes:
+        has_crashed: Whether a pod has failed without writing that to the MySQLBackup. `status` is then Error too.
+    """
+
+    status: MySQLBackupStatus
+    failed_pods: int
+    has_crashed: bool = False
+
+
+def _read_status(kube: Kube, name: str) -> _Reading:
+    # Read the Job first. If it has no active pod, the MySQLBackup then has all that its pods have reported.
+    job = lookup(kube.find("jobs", name), "status") or {}
+    try:
+        reported = MySQLBackupStatus.of(kube.get(BACKUPS, name))
+    except NotFound:
+        raise JobFailed(f"MySQLBackup {name} was deleted while it was running.") from None
+    failed_pods = int(job.get("failed") or 0)
+    is_retrying = failed_pods < MAX_ATTEMPTS and bool(job.get("active"))
+    has_reported_end = reported.status in ("Completed", "Error")
+    if not failed_pods or is_retrying or has_reported_end:
+        return _Reading(reported, failed_pods)
+    crashed = replace(reported, status="Error", message=_describe_crash(kube, name))
+    return _Reading(crashed, failed_pods, has_crashed=True)
+
+
+def _describe_crash(kube: Kube, name: str) -> str:
+    failed = [pod for pod in kube.all("pods", f"job-name={name}") if lookup(pod, "status", "phase") == "Failed"]
+    if not failed:
+        return "a pod of its Job was deleted"
+    pod = max(failed, key=lambda each: str(each["metadata"].get("creationTimestamp")))
+    return f"pod {name_of(pod)} failed ({_describe_end(pod['status'])})"
+
+
+def _describe_end(status: Object) -> str:
+    if status.get("reason"):  # The kubelet has evicted or rejected the pod.
+        return ": ".join(filter(None, [status["reason"], status.get("message", "").strip()]))
+    for container in container_statuses(status):
+        ended = lookup(container, "state", "terminated") or {}
+        if code := ended.get("exitCode"):
+            number = code - _SIGNAL_EXIT_CODE
+            signal_name = signal.Signals(number).name if number in signal.Signals else ""
+            return ", ".join(filter(None, [ended.get("reason"), f"exit code {code}", signal_name]))
+    return "Kubernetes gives no reason"
+
+
 class _JobRetry:
     """Tracks whether the operator's Job may still succeed after its first attempt failed."""
 
@@ -131,8 +183,11 @@ class _JobRetry:
         self._first_failure: MySQLBackupStatus | None = None
         self._deadline = 0.0
 
-    def is_expected(self, failed: MySQLBackupStatus) -> bool:
+    def is_expected(self, reading: _Reading) -> bool:
         """Return whether to keep waiting for a retry of a MySQLBackup whose status is Error."""
+        if reading.failed_pods >= MAX_ATTEMPTS:
+            return False
+        failed = reading.status
         if self._first_failure is None:
             if is_finished(self._bucket, self._name) or not will_retry(self._kube, self._name):
                 return False
@@ -140,7 +195,7 @@ class _JobRetry:
             # Delete the failed attempt's files, because MySQL Shell refuses to dump into a non-empty folder.
             removed = remove_files(self._bucket, self._name)
             log("operator-retry-awaited", backup=self._name, because=failed.reason, files_removed=removed)
-        same_attempt = failed.begun == self._first_failure.begun
+        same_attempt = reading.has_crashed or failed.begun == self._first_failure.begun
         return same_attempt and polling.now() < self._deadline and will_retry(self._kube, self._name)
 
 

@@ -27,6 +27,7 @@ REQUEST = OperatorBackupRequest(NAME, "demo", mysqlbackup.dump_options([], [], 2
 SETTINGS = Settings(bucket="tiphys", access_key="key", secret_key="secret")
 QUICK = Timeouts(start=600, again=600, stall=600, look=0.25, progress=0.01, end=1)
 DELETED = (None, {})
+UNCHANGED = ({}, {})
 
 
 class Cluster(Kube):
@@ -44,6 +45,7 @@ class Cluster(Kube):
         self.steps = list(steps)
         self.job_status = job_status
         self.calls = []
+        self.crashes = 0
 
     def create(self, resource, obj):
         created = super().create(resource, obj)
@@ -65,13 +67,29 @@ class Cluster(Kube):
     def _advance(self, name, status, files):
         if status is None:
             self.operator.delete("mysqlbackups", name)
+        elif not status:
+            return
+        elif "exitCode" in status:
+            self._crash(name, status)
         elif status["status"] == "Running" and self.bucket.keys(backup_prefix(name)):
             self.steps.clear()
             self.set_status("mysqlbackups", name, {**status, "status": "Error", "message": "already contains files"})
         else:
             self.set_status("mysqlbackups", name, status)
+            if self.crashes:
+                self.set_status("jobs", name, {"active": 1})
             for file, content in files.items():
                 self.bucket.put(backup_prefix(name) + file, content)
+
+    def _crash(self, name, ended):
+        """End the Job's pod before it can write to the MySQLBackup."""
+        self.crashes += 1
+        pod = object_of("Pod", f"{name}-{self.crashes}", spec={"containers": [{"name": "backup", "image": "operator"}]})
+        pod["metadata"]["labels"] = {"job-name": name}
+        self.operator.create("pods", pod)
+        containers = [{"name": "backup", "state": {"terminated": ended}}]
+        self.set_status("pods", pod["metadata"]["name"], {"phase": "Failed", "containerStatuses": containers})
+        self.set_status("jobs", name, {"failed": self.crashes, "active": 0})
 
     def patch(self, resource, name, patch):
         self.calls.append(("patch", resource))
@@ -87,7 +105,7 @@ class Cluster(Kube):
 
 @pytest.fixture(autouse=True)
 def without_earlier_objects(kube):
-    for resource in ("secrets", "jobs", "mysqlbackups"):
+    for resource in ("secrets", "jobs", "mysqlbackups", "pods"):
         for each in kube.all(resource):
             kube.delete(resource, each["metadata"]["name"])
 
@@ -103,6 +121,7 @@ RUNNING = {"status": "Running", "startTime": "2026-11-21T16:30:00Z", "output": N
 FAILED = {**RUNNING, "status": "Error", "message": "no server to back up from."}
 AGAIN = {**RUNNING, "startTime": "2026-11-21T16:30:20Z"}
 FAILED_AGAIN = {**AGAIN, "status": "Error", "message": "access denied"}
+CRASH = ({"exitCode": 134, "reason": "Error"}, {})
 HALF = {name: FILES[name] for name in ("@.json", "@.sql")}
 COMPLETED = {"status": "Completed", "output": NAME, "source": "mysqladmin@demo-1.demo-instances:3306"}
 
@@ -164,6 +183,22 @@ def test_second_failure_suspends_the_job_before_deleting_its_secret(kube, bucket
     assert cluster.find("jobs", NAME)["spec"]["suspend"]
     assert cluster.find("mysqlbackups", NAME), "the MySQLBackup is kept for its events"
     assert not bucket.keys("")
+
+
+@pytest.mark.variation
+def test_crash_is_logged_at_once_and_the_second_one_ends_the_run(kube, bucket, capsys):
+    cluster = Cluster(kube, bucket, (RUNNING, {}), CRASH, UNCHANGED, (AGAIN, {}), CRASH)
+    with pytest.raises(JobFailed, match=r"failed \(Error, exit code 134, SIGABRT\)"):
+        run(cluster, replace(QUICK, stall=5))
+    [first_failure] = [line for line in capsys.readouterr().err.splitlines() if "operator-retry-awaited" in line]
+    assert f"pod {NAME}-1 failed" in first_failure
+    assert cluster.find("jobs", NAME)["spec"]["suspend"]
+
+
+@pytest.mark.variation
+def test_backup_succeeds_after_a_crash(kube, bucket):
+    cluster = Cluster(kube, bucket, (RUNNING, HALF), CRASH, UNCHANGED, (AGAIN, {}), (COMPLETED, FILES))
+    assert run(cluster).rows == 9100
 
 
 @pytest.mark.parametrize("job", [None, {"conditions": [{"type": "Complete", "status": "True"}]}])
