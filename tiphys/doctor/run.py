@@ -22,6 +22,7 @@ from tiphys.doctor import (
     check_rights,
     check_runs,
     check_s3,
+    check_sandboxes,
     check_schedules,
     check_tokens,
 )
@@ -84,6 +85,7 @@ def examine(kube: ObjectClient, objects: list[Object], s3: S3 | None, *, rights:
     if has_events:
         yield from check_schedules.calendar(kube, sources)
     yield from check_runs.check(kube)
+    yield from check_sandboxes.check(kube)
     yield from check_overlays.check(kube, objects)
     yield from check_images.check(kube, objects)
     yield from check_cluster.installation_id(kube)

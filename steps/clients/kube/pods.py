@@ -37,6 +37,10 @@ def has_ended(pod: Object) -> bool:
     return lookup(pod, "status", "phase") in ("Succeeded", "Failed")
 
 
+def runtime_class(pod: Object) -> str:
+    return str((pod.get("spec") or {}).get("runtimeClassName") or "")
+
+
 def address_of(pod: Object) -> str:
     """Return the IP address at which to reach a pod, or an empty string if it has none.
 

@@ -17,7 +17,7 @@ lazy import mysql.connector
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.metadata import Meta
-from steps.clients.kube.pods import address_of, is_ready, name_of
+from steps.clients.kube.pods import address_of, is_ready, name_of, runtime_class
 from steps.clients.kube.port_forward import LOOPBACK, forward
 from steps.clients.mysql.connection import (
     ROUTER_RO_PORT,
@@ -211,7 +211,8 @@ class PodCertificates(Trust):
                 return
         if is_too_many_connections(problem):
             raise problem
-        raise _NotVouched(f"the certificate of pod {name} cannot be read through a port forward ({problem})")
+        reason = f"the certificate of pod {name} cannot be read through a port forward ({problem})"
+        raise _NotVouched(f"{reason}. {_sandbox_advice(pod)}" if runtime_class(pod) else reason)
 
     def _read_port(self, pod: str, port: int) -> Peer:
         with forward(self._kube, pod, port) as local_port:
@@ -242,3 +243,13 @@ class PodCertificates(Trust):
 
 def _component(pod: Object) -> str:
     return str(Meta(pod).labels.get("component"))
+
+
+def _sandbox_advice(pod: Object) -> str:
+    cause = (
+        f"The pod has the runtime class {runtime_class(pod)}, and containerd cannot forward a port into a sandbox such "
+        "as gVisor or Kata"
+    )
+    if _component(pod) == "mysqld":
+        return f"{cause}. Give the servers a certificate from a CA, or remove runtimeClassName from spec.podSpec"
+    return f"{cause}. Remove runtimeClassName from spec.router.podSpec"

@@ -143,6 +143,22 @@ def test_unreadable_certificate_is_reported_with_its_cause(kube, root, monkeypat
         read_topology(ClusterHandle(kube, "demo", root))
 
 
+@pytest.mark.variation
+def test_runtime_class_is_named_as_the_cause(kube, root, monkeypatch):
+    fail_forwards(monkeypatch)
+    list_all = Kube.all
+
+    def in_sandbox(kube, resource, *arguments, **options):
+        found = list_all(kube, resource, *arguments, **options)
+        for each in found if resource == "pods" else ():
+            each["spec"]["runtimeClassName"] = "gvisor"
+        return found
+
+    monkeypatch.setattr(Kube, "all", in_sandbox)
+    with pytest.raises(UnverifiedPeer, match=r"runtime class gvisor.*certificate from a CA"):
+        read_topology(ClusterHandle(kube, "demo", root))
+
+
 def test_rejected_address_is_paused_so_that_the_server_does_not_block_the_host(
     server, root, forwards, fast_clock, monkeypatch
 ):
