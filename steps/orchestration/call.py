@@ -12,7 +12,16 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.failures import failures_of, next_of
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import FAILED, arguments_of, is_over, nodes_of, outputs_of, phase_of, template_of
+from steps.clients.kube.workflows import (
+    FAILED,
+    arguments_of,
+    is_over,
+    nodes_of,
+    outputs_of,
+    phase_of,
+    shutdown_of,
+    template_of,
+)
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
 from steps.core.advice import offer_only
@@ -104,7 +113,7 @@ def call(
     child = _wait(kube, caller, run, stop_reason)
     for name, value in outputs_of(child).items():
         write_output(name, value)
-    if phase_of(child) in FAILED or lookup(child, "spec", "shutdown") == "Terminate":
+    if phase_of(child) in FAILED or shutdown_of(child) == "Terminate":
         raise ChildFailed(child)
     log("call-ended", run=run, outputs=outputs_of(child))
     offer_only(*next_of(child))

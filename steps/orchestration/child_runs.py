@@ -20,6 +20,7 @@ from steps.clients.kube.workflows import (
     nodes_of,
     phase_of,
     running_steps,
+    shutdown_of,
     suspended_nodes,
 )
 from steps.cluster.model.client import Kube
@@ -88,7 +89,7 @@ def stop(kube: Kube, run: str) -> None:
 
 def stopping(workflow: Object) -> bool:
     """Return whether a Workflow has been asked to stop or terminate."""
-    return bool((workflow.get("spec") or {}).get("shutdown"))
+    return bool(shutdown_of(workflow))
 
 
 def orphans(workflows: Sequence[Object]) -> list[str]:

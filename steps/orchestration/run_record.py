@@ -7,6 +7,7 @@ from datetime import datetime
 from steps.backups.loading.row_values import without_row_values
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.workflows import shutdown_of
 from steps.cluster.model.origin import trigger_of
 from steps.cluster.model.people import Person, people_of
 from steps.cluster.model.policy.approved_plan import REQUESTED
@@ -103,7 +104,7 @@ def _is_dry(run: Run) -> bool:
 
 def _result(run: Run) -> str:
     if run.finished and run.phase != "Succeeded":
-        return _SHUTDOWNS.get(run.spec.get("shutdown", ""), run.phase)
+        return _SHUTDOWNS.get(shutdown_of(run.workflow), run.phase)
     return run.phase or "Pending"
 
 

@@ -10,7 +10,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.failures import NOTIFY, OUT_OF_MEMORY, describe, failure_of, failures_of, is_generic
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import FAILED, OVER, nodes_of, supplied_parameters, suspended_nodes
+from steps.clients.kube.workflows import FAILED, OVER, is_paused, nodes_of, supplied_parameters, suspended_nodes
 from steps.core import timestamps
 
 _CHILD_FAILED = re.compile(r"child '(.+)' failed")
@@ -195,7 +195,7 @@ def positions(nodes: dict[str, Object]) -> dict[str, int]:
 def waits_for(workflow: Object) -> str:
     """Return a message with the command that resumes a suspended run, or "" if the run is not suspended."""
     nodes = suspended_nodes(workflow)
-    if phase_of(workflow) in OVER or not nodes and not (workflow.get("spec") or {}).get("suspend"):
+    if phase_of(workflow) in OVER or not nodes and not is_paused(workflow):
         return ""
     inputs = {name: allowed for node in nodes.values() for name, allowed in supplied_parameters(node).items()}
     arguments = "".join(f" -p {name}={'|'.join(allowed) or '...'}" for name, allowed in inputs.items())

@@ -21,6 +21,18 @@ def check(kube: ObjectClient) -> Iterator[Finding]:
     if kube.readable(f"{node_permissions.RBAC}/v1", "Role", labels=_SELECTOR):
         yield _probe(kube)
         yield from _unstable_names(kube)
+        yield from _workflow_actions(kube)
+
+
+def _workflow_actions(kube: ObjectClient) -> Iterator[Finding]:
+    """Warn about Argo 4.2, whose controller stops and resumes runs on behalf of users. The policy exempts it."""
+    if any(resource.kind == "WorkflowAction" for resource in kube.resources_of(ownership.ARGO)):
+        text = "Argo's UI and CLI stop and approve runs through WorkflowActions, which delegates may not create"
+        fix = (
+            "let delegates stop and approve with Tiphys's command line",
+            "do not grant them workflowactions, with which they could approve their own runs",
+        )
+        yield Finding("workflow-actions", WARNING, text, fix)
 
 
 def _unstable_names(kube: ObjectClient) -> Iterator[Finding]:

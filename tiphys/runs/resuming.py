@@ -5,11 +5,18 @@ The patches follow workflow/util/util.go in Argo 4.1.2. They do not need Argo Se
 
 from collections.abc import Mapping
 
-from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.retry import TRIES, retry_or_raise_conflict
-from steps.clients.kube.workflows import has_not_started, is_over, phase_of, resume_patch
+from steps.clients.kube.workflows import (
+    has_not_started,
+    is_over,
+    phase_of,
+    resume_patch,
+    shutdown_by_action,
+    shutdown_of,
+    unpause_patch,
+)
 from steps.cluster.model.people import APPROVED_BY
 from tiphys.clients.user import UserClient
 from tiphys.errors import ToolError
@@ -55,18 +62,22 @@ def stop(cluster: UserClient, name: str, shutdown: str) -> str:
 
     def change() -> str:
         run = cluster.workflow(name)
-        spec = run.get("spec") or {}
         if is_over(run):
             raise ToolError(f"run {name} has already ended ({phase_of(run)})")
-        if shutdown == "Stop" and spec.get("shutdown") == "Terminate":
+        if shutdown == "Stop" and shutdown_of(run) == "Terminate":
             raise ToolError(f"run {name} is already being terminated without its exit handler, so it cannot be stopped")
-        patch: Object = {"spec": {"shutdown": "Terminate" if has_not_started(run) else shutdown}}
-        if spec.get("suspend"):
-            patch["spec"]["suspend"] = None
+        strategy = "Terminate" if has_not_started(run) else shutdown
+        if strategy == "Terminate" and shutdown_by_action(run) == "Stop":
+            raise ToolError(
+                f"run {name} is being stopped by a WorkflowAction, which only another one can override; to terminate "
+                f"it, use the Argo UI or `argo terminate {name}`"
+            )
+        patch = unpause_patch(run)
+        patch.setdefault("spec", {})["shutdown"] = strategy
         if has_not_started(run):
             patch["metadata"] = {"resourceVersion": Meta(run).resource_version}
         cluster.patch_workflow(name, patch)
-        return str(patch["spec"]["shutdown"])
+        return strategy
 
     try:
         # Reread the run after a conflict, because it may have started and then needs `Stop`, not `Terminate`.

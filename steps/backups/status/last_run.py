@@ -4,7 +4,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.failures import describe, failures_of, next_of
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import FAILED, OVER, arguments_of, nodes_of, phase_of
+from steps.clients.kube.workflows import FAILED, OVER, arguments_of, nodes_of, phase_of, shutdown_of
 from steps.cluster.health.finding import WARNING, Finding, unknown
 from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import BACKUPS_LABEL
@@ -21,7 +21,7 @@ _NOT_TRIED = (BadParameters.exit_code, Refused.exit_code)
 
 def last_backup_runs(kube: Kube) -> dict[str, Object]:
     """Return the backup run of each cluster that has ended last, without having been stopped."""
-    ended = [run for run in kube.all("workflows", _RUNS) if phase_of(run) in OVER and not run["spec"].get("shutdown")]
+    ended = [run for run in kube.all("workflows", _RUNS) if phase_of(run) in OVER and not shutdown_of(run)]
     ended.sort(key=lambda run: str(lookup(run, "status", "finishedAt") or ""), reverse=True)
     return {arguments_of(run).get("cluster", ""): run for run in reversed(ended)}
 

@@ -51,6 +51,31 @@ def instance_labels(source: Object | None) -> dict[str, str]:
     return {INSTANCE_LABEL: labels[INSTANCE_LABEL]} if INSTANCE_LABEL in labels else {}
 
 
+def shutdown_of(workflow: Object) -> str:
+    """Return ``Stop`` or ``Terminate`` if a run was asked to end, or else an empty string."""
+    return shutdown_by_action(workflow) or str((workflow.get("spec") or {}).get("shutdown") or "")
+
+
+def shutdown_by_action(workflow: Object) -> str:
+    """Return the shutdown that a WorkflowAction of Argo 4.2 has requested. It overrides `spec.shutdown`."""
+    return str((workflow.get("status") or {}).get("shutdown") or "")
+
+
+def unpause_patch(workflow: Object) -> Object:
+    """Return the patch that undoes `argo suspend`. It is empty unless the run as a whole is suspended."""
+    patch: Object = {}
+    if (workflow.get("spec") or {}).get("suspend"):
+        patch["spec"] = {"suspend": None}
+    if (workflow.get("status") or {}).get("suspended"):  # Argo 4.2 records a WorkflowAction here.
+        patch["status"] = {"suspended": None}
+    return patch
+
+
+def is_paused(workflow: Object) -> bool:
+    """Return whether the run as a whole is suspended, as opposed to one of its steps."""
+    return bool(unpause_patch(workflow))
+
+
 def phase_of(workflow: Object) -> str:
     """Return a run's phase, or an empty string if Argo's controller has not processed the run yet.
 
@@ -58,7 +83,7 @@ def phase_of(workflow: Object) -> str:
     (`releaseLocksForPendingShuttingdownWfs`). Such a run did nothing, so it counts as Failed, as it does on 4.1.
     """
     status = workflow.get("status") or {}
-    if status.get("phase") == "Succeeded" and (workflow.get("spec") or {}).get("shutdown") == "Terminate":
+    if status.get("phase") == "Succeeded" and shutdown_of(workflow) == "Terminate":
         root = nodes_of(workflow).get(name_of(workflow)) or {}
         if root.get("phase") in FAILED:
             return "Failed"
@@ -168,19 +193,17 @@ def resume_patch(workflow: Object, values: Mapping[str, str]) -> Object:
     """
     suspended = suspended_nodes(workflow)
     name = name_of(workflow)
-    spec, status = workflow.get("spec") or {}, workflow.get("status") or {}
+    status = workflow.get("status") or {}
     if is_over(workflow):
         raise BadParameters(f"run {name} has already finished with phase {phase_of(workflow)} and cannot be resumed")
-    if spec.get("shutdown"):
-        raise BadParameters(f"run {name} is being shut down ({spec['shutdown']}) and cannot be resumed")
+    if shutdown := shutdown_of(workflow):
+        raise BadParameters(f"run {name} is being shut down ({shutdown}) and cannot be resumed")
     if is_offloaded(workflow):
         raise BadParameters(
             f"the node status of run {name} is offloaded to the Argo server's database; resume it in the Argo UI, or "
             f"run `argo resume {name}` with ARGO_SERVER set"
         )
-    patch: dict[str, Any] = {}
-    if spec.get("suspend"):
-        patch["spec"] = {"suspend": None}
+    patch = unpause_patch(workflow)
     if not suspended and not patch:
         raise BadParameters(f"run {name} is not waiting for input; use `tiphys wait {name}` to follow it")
     requested = {parameter for node in suspended.values() for parameter in supplied_parameters(node)}
@@ -195,9 +218,9 @@ def resume_patch(workflow: Object, values: Mapping[str, str]) -> Object:
     }
     if nodes and not status.get("nodes"):
         merged = {key: {**node, **nodes.get(key, {})} for key, node in nodes_of(workflow).items()}
-        patch["status"] = {"compressedNodes": _compress_nodes(merged)}
+        patch.setdefault("status", {})["compressedNodes"] = _compress_nodes(merged)
     elif nodes:
-        patch["status"] = {"nodes": nodes}
+        patch.setdefault("status", {})["nodes"] = nodes
     if version := workflow["metadata"].get("resourceVersion"):
         patch["metadata"] = {"resourceVersion": version}
     return patch

@@ -10,7 +10,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from steps.clients.kube.workflows import OVER, is_pending, nodes_of, suspended_nodes
+from steps.clients.kube.workflows import OVER, is_paused, is_pending, nodes_of, shutdown_of, suspended_nodes
 from steps.cluster.model.labels import TRIGGER_LABEL
 from steps.cluster.model.policy.auto_repair import AUTO_REPAIR
 from steps.core.errors import FoundCritical
@@ -227,7 +227,7 @@ class Rules:
         """
         forms = [node for node in suspended_nodes(run.workflow).values() if not _is_pause(run, node)]
         # Do not request approval for a drill that is part of a game day, because the game day approves its drills.
-        if not forms or run.game_day or run.spec.get("shutdown"):
+        if not forms or run.game_day or shutdown_of(run.workflow):
             return ""
         return self._waiting(run, self.wording.approval(run, f"approval/{run.name}", forms[0]))
 
@@ -236,7 +236,7 @@ class Rules:
 
         Return the key of the problem in the notification state, or an empty string if there is nothing to report.
         """
-        if run.spec.get("suspend"):
+        if is_paused(run.workflow):
             return ""
         # Check all Workflow nodes, including the `notify` pod, because a pending `notify` pod also blocks the run.
         waits = sorted(

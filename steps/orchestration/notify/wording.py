@@ -6,7 +6,7 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.failures import describe, next_of
-from steps.clients.kube.workflows import supplied_parameters
+from steps.clients.kube.workflows import shutdown_of, supplied_parameters
 from steps.cluster.model.origin import origin_of
 from steps.core.advice import NEXT, Advice, check_cluster, loads
 from steps.core.submission import form_url
@@ -76,7 +76,7 @@ class Wording:
 
     def failure(self, run: Run, history: str = "") -> Message:
         """Build the message for a failed run. `history` is a text about earlier failures of the same kind."""
-        shutdown, message = run.spec.get("shutdown"), str(run.status.get("message") or "")
+        shutdown, message = shutdown_of(run.workflow), str(run.status.get("message") or "")
         reasons = describe(run.failures, run.runbook)
         cause = reasons or message or "Argo gave no reason."
         code = run.failures[0].code if run.failures else None

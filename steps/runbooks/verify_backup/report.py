@@ -26,6 +26,7 @@ from steps.backups.scratch.records import (
     seconds_between,
 )
 from steps.clients.kube.pods import name_of
+from steps.clients.kube.workflows import shutdown_of
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import ObjectNotFound
 from steps.clients.s3.run_folder import run_folder
@@ -87,7 +88,7 @@ def verify_late_report(namespace: str, workflow: str) -> VerifyReportOutputs:
     """Write a partial report for a verification that ended early. If a report exists, return its outputs."""
     kube = client.connect(namespace)
     runs = kube.all("workflows", fields=f"metadata.name={workflow}")
-    stopped = any((run.get("spec") or {}).get("shutdown") for run in runs if name_of(run) == workflow)
+    stopped = any(shutdown_of(run) for run in runs if name_of(run) == workflow)
     with closing(Bucket.from_environment(connections=2)) as bucket:
         return late_report(bucket, run_folder(), outputs_folder(), stopped=stopped)
 
