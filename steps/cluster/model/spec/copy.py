@@ -196,7 +196,7 @@ def _rename_labels(spec: dict[str, Any], old: str, new: str) -> None:
 
 
 def separate_keyring(spec: dict[str, Any], name: str) -> None:
-    """Give a copied cluster its own keyring file or Vault path, so that it does not overwrite the source cluster's keys."""
+    """Give a copied cluster its own keyring file or Vault path, so that it does not overwrite its source's keys."""
     for kind in ("file", "encryptedFile"):
         keyring = lookup(spec, "keyring", kind)
         if keyring and not keyring.get("readOnly") and not {"secret", "configMap"} & set(keyring.get("storage", ())):
