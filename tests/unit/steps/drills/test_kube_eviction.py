@@ -8,7 +8,6 @@ import pytest
 from steps.clients.kube.errors import NotFound
 from steps.drills.faults.drain.eviction import (
     MARGIN_SECONDS,
-    REJOIN_SECONDS,
     Action,
     Decision,
     Policy,
@@ -57,10 +56,10 @@ MEMBER: dict[str, Any] = {"labels": {"mysql.oracle.com/cluster": "demo"}}
         (new_pod(**SCRATCH, labels={"sensor-name": "runbooks"}), Action.EVICT, ""),
         (new_pod(**SCRATCH, labels={"eventsource-name": "runbooks"}), Action.EVICT, ""),
         (new_pod(**BUS, labels={"eventbus-name": "default"}), Action.REFUSE, "emptyDir js-data;"),
-        (new_pod(**OPERATOR, labels={"name": "mysql-operator"}, namespace="mysql-operator"), Action.EVICT, ""),
+        (new_pod(**OPERATOR, containers=[{"name": "mysql-operator"}], labels={"name": "renamed"}), Action.EVICT, ""),
         (new_pod(**SCRATCH, labels={"app": "argo-server"}, namespace="argo"), Action.EVICT, ""),
         (new_pod(**OPERATOR, labels={"name": "somebody"}), Action.REFUSE, "emptyDir mysqlsh-home, tmpdir"),
-        (new_pod(**SCRATCH, labels={"name": "mysql-operator"}), Action.REFUSE, "emptyDir tmp"),
+        (new_pod(**SCRATCH, containers=[{"name": "mysql-operator"}]), Action.REFUSE, "emptyDir tmp"),
         (new_pod(ownerReferences=[]), Action.REFUSE, "force=true"),
         (new_pod(ownerReferences=[{**OWNED, "controller": False}]), Action.REFUSE, "no controller"),
         (new_pod(**SCRATCH), Action.REFUSE, "emptyDir tmp"),
@@ -112,7 +111,7 @@ def test_timeout_includes_a_rejoin_for_a_second_server_of_a_cluster() -> None:
     ]
     alone, together = [server, *others[1:]], [server, *others]
     assert drain_timeout(alone) == 240 + MARGIN_SECONDS
-    assert drain_timeout(together) == 240 + MARGIN_SECONDS + 120 + REJOIN_SECONDS
+    assert drain_timeout(together) == 240 + MARGIN_SECONDS + 120 + 381
 
 
 def test_pods_with_the_longest_grace_period_are_evicted_first() -> None:
