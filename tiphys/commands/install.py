@@ -160,12 +160,12 @@ def install(  # noqa: C901
     tools have set are not overwritten. Objects that only an older version needed are removed.
     The command is safe to run again.
     """
+    from tiphys.doctor.operator_record import record_operator
     from tiphys.install import (
         apply,
         bus,
         credentials,
         existing,
-        operator_record,
         order,
         pack,
         plan,
@@ -208,7 +208,7 @@ def install(  # noqa: C901
     objects = loaded.objects
     restart_for_new_keys(objects, s3)
     bus.keep_stream_config(kube, objects)
-    operator_record.record_operator(kube, objects)
+    record_operator(kube, objects)
     s3_secrets = credentials.s3_objects(s3, options.own_repository) if s3 else []
     if not skip_checks:
         _check_cluster(kube, found, objects, s3, then_wait and not (dry_run or diff))

@@ -10,6 +10,7 @@ from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.version import Version, parse_version
 from steps.cluster.model.client import Kube
+from steps.cluster.model.operator import own_pods
 from steps.cluster.model.policy.settings import OPERATOR_SETTING, SETTINGS, read_setting
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.version_path import UpgradeFinding
@@ -17,10 +18,7 @@ from steps.core.errors import StepError
 from steps.core.log import log
 
 DEPLOYMENT = "mysql-operator"
-"""Name of the operator's Deployment and of its container, as set by deploy-operator.yaml and the Helm chart.
-
-The Deployment can be in any namespace. The chart can give it another name, which Tiphys has no right to read.
-"""
+"""Name of the operator's Deployment, in any namespace. Tiphys has no right to read it under another name."""
 SIDECAR = "sidecar"
 """Name of the sidecar container in server pods. It uses the image of the operator that created the pod template."""
 ANNOTATION = "mysql.oracle.com/mysql-operator-version"
@@ -92,7 +90,7 @@ def _running(deployments: Sequence[Object]) -> Iterator[Operator]:
     running = [
         Operator(tag, f"its Deployment in namespace {Meta(deployment).namespace}", is_sure=True)
         for deployment in deployments
-        if (tag := _tag(deployment["spec"]["template"]["spec"], DEPLOYMENT))
+        if (tag := _tag(deployment["spec"]["template"]["spec"], own_pods.CONTAINER))
     ]
     # If several operators are installed, any of them may manage this cluster, so assume that the newest one does.
     # Overestimating the operator's version is harmless, because the operator rejects unsupported MySQL versions.

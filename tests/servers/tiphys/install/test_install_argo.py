@@ -23,8 +23,8 @@ from tests.help.tiphys.local_install import kube as kube  # Imported as a pytest
 from tests.help.tiphys.local_install import settings as settings  # Imported as a pytest fixture.
 from tests.help.tiphys.local_install import small_pack as small_pack  # Imported as a pytest fixture.
 from tiphys.doctor import argo_config, check_argo, check_controllers
+from tiphys.doctor.operator_record import record_operator
 from tiphys.install import instance, pack, upstream
-from tiphys.install.operator_record import record_operator
 
 pytestmark = pytest.mark.variation
 
