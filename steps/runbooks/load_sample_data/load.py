@@ -169,7 +169,7 @@ def create_schema(connection: Connection, schema: str, wanted: DataSet) -> None:
     """Drop the schema, recreate it with empty tables, and record the data set's parameters in the progress table."""
     name = quoted(schema)
     found = inspect_schema(connection, schema)
-    own = found.tables - found.other_tables
+    own = {PROGRESS_TABLE, *found.tables} - found.other_tables  # `tables` omits an empty progress table.
     destroy(Schemas(connection, [schema]), OwnTables(lambda table: table.table in own))
     query(connection, f"CREATE SCHEMA {name} CHARACTER SET utf8mb4")
     query(connection, f"CREATE TABLE {name}.{PROGRESS_TABLE} (number INT PRIMARY KEY, note VARCHAR(500) NOT NULL)")
