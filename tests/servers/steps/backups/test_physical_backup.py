@@ -148,10 +148,14 @@ def test_unfinished_restore_is_not_continued_for_another_source(stored, bucket, 
     name = stored.manifest.name
     begun = Cluster(metadata={"name": "copy", "annotations": {BACKUP_ANNOTATION: name}}, spec={})
     kube = SimpleNamespace(
-        namespace="tiphys", find=lambda *_: begun, find_cluster=lambda _: begun, clusters=lambda: [begun]
+        namespace="tiphys",
+        find=lambda *_: begun,
+        find_cluster=lambda _: begun,
+        clusters=lambda: [begun],
+        all=lambda *_: [],
     )
     monkeypatch.setattr("steps.cluster.model.client.connect", lambda _: kube)
-    monkeypatch.setattr("steps.runbooks.restore.step.on_primary", lambda *_: sys.exit(f"continued {name}"))
+    monkeypatch.setattr("steps.runbooks.restore.step.find_primary", lambda *_: sys.exit(f"continued {name}"))
     monkeypatch.setattr(
         "steps.runbooks.restore.find_backup._physical_outputs", lambda *_, **__: sys.exit(f"continued {name}")
     )

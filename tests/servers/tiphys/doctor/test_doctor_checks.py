@@ -69,7 +69,7 @@ def test_controller_is_checked_for_readiness_version_and_namespace(kube: ObjectC
     for version in ("v3.7.15", "v3.7.16", "v4.0.6", "v4.0.7"):
         level, text = check(f"workflow-controller:{version}")
         assert level == "warning" and "a slot is lost" in text
-    for version in ("v3.7.17", "v4.0.8", "v4.1.0", "v5.0.0", "v3.7", "latest"):
+    for version in ("v3.7.17", "v4.0.8", "v4.1.4", "v5.0.0", "v3.7", "latest"):
         assert check(f"workflow-controller:{version}")[0] == "ok"
     assert check("workflow-controller:v4.1.8", 1, "--namespaced")[0] == "ok", (
         "the controller runs in the installation's namespace"
