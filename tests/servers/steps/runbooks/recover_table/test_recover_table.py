@@ -143,6 +143,7 @@ def preflight(shop, monkeypatch):
     kube = SimpleNamespace(
         namespace="tiphys",
         all=lambda *_: [],
+        get=lambda *_: {"metadata": {}},
         find=lambda *_: None,
         find_cluster=lambda _: None,
         cluster=lambda name: Cluster(metadata={"name": name}),
