@@ -112,7 +112,9 @@ def test_commands_in_the_refusals_work(platform, source):
     spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     claim = object_of("PersistentVolumeClaim", "datadir-first-0", labels={CLUSTER_LABEL: "first"}, spec=spec)
     platform.kube.create("persistentvolumeclaims", claim)
-    platform.follow_by_hand(platform.run("delete-cluster", cluster="first").next[0])
+    revival, removal = platform.run("delete-cluster", cluster="first").next
+    assert "first" in platform.follow(revival).outputs["summary"]
+    platform.follow_by_hand(removal)
     wait_for(lambda: not objects_of(platform, "-first-"), "the removal of the claim", 60)
 
 

@@ -1,4 +1,4 @@
-"""Tells the sessions of applications and people from those of Tiphys and Oracle's operator."""
+"""Distinguishes the sessions of applications and people from those of Tiphys and Oracle's operator."""
 
 from collections.abc import Collection
 from typing import NamedTuple

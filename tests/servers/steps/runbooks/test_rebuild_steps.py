@@ -487,12 +487,13 @@ def test_scaling_down_waits_for_a_member_that_is_behind(kube, group, applied):
 
 
 @pytest.mark.variation
-def test_claim_of_a_removed_server_stays_unless_the_group_still_has_its_transactions(kube, group, applied):
+def test_claim_of_a_removed_server_stays_unless_the_group_still_has_its_transactions(kube, group, applied, request):
     cluster = ClusterHandle(kube, "demo")
     scale_down(delete_claims=False)
     with pytest.raises(Refused, match="added its server to demo again"):
         delete_claim(cluster, CLAIM)
     cluster.patch({"spec": {"instances": 2}})
+    request.addfinalizer(lambda: cluster.patch({"spec": {"instances": 3}}))
     claim = Meta(volume.find_claim(kube, POD))
     held = removed_gtids(cluster.read(), claim)
     lost = GtidSet.parse("cccccccc-cccc-cccc-cccc-cccccccccccd:1")

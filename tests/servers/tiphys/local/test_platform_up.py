@@ -243,7 +243,7 @@ async def test_api_server_left_by_an_earlier_supervisor_is_not_initialized(
         record.parts["s3"].state = "running"
         record.save(settings.home)
         await asyncio.wait_for(preparing, PATIENCE)
-        assert len(await kube.list("secrets", NAMESPACE)) == 1, "the webhook Secret was not created"
+        assert len(await kube.list("secrets", NAMESPACE)) == 2, "the webhook's Secrets were not created"
 
 
 async def test_readiness_is_checked_again_after_the_manifests_are_applied(
