@@ -4,11 +4,13 @@ from datetime import UTC
 
 import pytest
 
+from steps.clients.kube.workflows import suspended_nodes
 from steps.clients.mysql.connection import ROUTER_RW_PORT, query, session
 from steps.cluster.model.labels import BACKUPS_LABEL
 from tests.help.application.schema import SCHEMA
 from tests.help.mysql.login import login_as
 from tests.help.scenarios.busy_cluster import wait_for_writes, writes_in_dump
+from tests.help.scenarios.platform_run import wait_for
 from tests.help.scenarios.schedules import EVERY_MINUTE, rescheduled
 from tests.help.scenarios.shop_writers import connect
 from tests.scenarios.conformance import busy_cases
@@ -43,8 +45,20 @@ def test_create_database(runs, subject):
         assert query(connection, "SHOW TABLES") == [("posts",)]
 
 
-def test_scale_up_and_down(triggered, subject):
-    busy_cases.scale_cluster(triggered)
+def test_scale_up_and_down(runs, subject, options):
+    platform = runs.platform
+
+    def trigger_and_approve(runbook, **parameters):
+        """A webhook deletes the volume of a permanent cluster only after an approval."""
+        name = platform.trigger(runbook, **parameters)
+        if "delete-claims" in parameters:
+            wait_for(lambda: suspended_nodes(platform.kube.get("workflows", name)), f"{name} to ask for approval")
+            assert platform.tiphys("resume", name, "-p", "approve=YES").returncode == 0
+        return name
+
+    if options.has_events:
+        runs.start = trigger_and_approve
+    busy_cases.scale_cluster(runs)
     assert len(subject.wait_until_healthy().members) == 3
 
 
