@@ -19,6 +19,7 @@ from kubernetes import config
 from kubernetes.client.configuration import Configuration
 
 from steps.clients.kube.connection import Connection
+from steps.clients.kube.workflows import suspended_nodes
 from steps.cluster.model.client import Kube
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
 from steps.core import advice
@@ -159,6 +160,15 @@ class Platform:
         before = names()
         cause()
         return min(eventually(lambda: names() - before, f"a run of {template}", 300, interval=1))
+
+    def wait_for_form(self, name: str) -> None:
+        wait_for(lambda: suspended_nodes(self.kube.get("workflows", name)), f"{name} to ask for approval")
+
+    def answer(self, name: str, approve: str) -> None:
+        """Wait until a run asks for approval, and answer YES or NO."""
+        self.wait_for_form(name)
+        resumed = self.tiphys("resume", name, "-p", f"approve={approve}")
+        assert resumed.returncode == 0, resumed.stderr
 
     def ended(self, name: str, timeout: float = 300) -> Finished:
         """Wait for a run to finish in any phase, and return it.

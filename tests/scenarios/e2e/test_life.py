@@ -4,13 +4,11 @@ from datetime import UTC
 
 import pytest
 
-from steps.clients.kube.workflows import suspended_nodes
 from steps.clients.mysql.connection import ROUTER_RW_PORT, query, session
 from steps.cluster.model.labels import BACKUPS_LABEL
 from tests.help.application.schema import SCHEMA
 from tests.help.mysql.login import login_as
 from tests.help.scenarios.busy_cluster import wait_for_writes, writes_in_dump
-from tests.help.scenarios.platform_run import wait_for
 from tests.help.scenarios.schedules import EVERY_MINUTE, rescheduled
 from tests.help.scenarios.shop_writers import connect
 from tests.scenarios.conformance import busy_cases
@@ -52,8 +50,7 @@ def test_scale_up_and_down(runs, subject, options):
         """A webhook deletes the volume of a permanent cluster only after an approval."""
         name = platform.trigger(runbook, **parameters)
         if "delete-claims" in parameters:
-            wait_for(lambda: suspended_nodes(platform.kube.get("workflows", name)), f"{name} to ask for approval")
-            assert platform.tiphys("resume", name, "-p", "approve=YES").returncode == 0
+            platform.answer(name, "YES")
         return name
 
     if options.has_events:

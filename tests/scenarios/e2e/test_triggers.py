@@ -41,14 +41,8 @@ def succeeded(platform, name):
     return done
 
 
-def wait_for_form(platform, name):
-    wait_for(lambda: suspended_nodes(platform.kube.get("workflows", name)), f"{name} to ask for approval")
-
-
 def answer(platform, name, approve):
-    wait_for_form(platform, name)
-    resumed = platform.tiphys("resume", name, "-p", f"approve={approve}")
-    assert resumed.returncode == 0, resumed.stderr
+    platform.answer(name, approve)
     return platform.ended(name, RUN_SECONDS)
 
 
@@ -95,7 +89,7 @@ def test_memoized_resubmit(runs, platform, subject):
     """The first run is approved, and then fails. Its copy must not inherit that approval, or keep its locks."""
     set_metadata(runs, "labels", "tiphys.dev/protected", "on")
     first = platform.submit("create-database", cluster=subject.name, database="memoized", secret="memoized")
-    wait_for_form(platform, first)
+    platform.wait_for_form(first)
     platform.kubectl("create", "secret", "generic", "memoized", "--from-literal=owner=another")
     assert answer(platform, first, "YES").phase == "Failed"
     platform.kubectl("delete", "secret", "memoized")
