@@ -1,15 +1,19 @@
 """Checks that the CronWorkflows of Tiphys start their runs, and that the calendar obeys its exclusion dates."""
 
 from collections.abc import Iterator
+from datetime import timedelta
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
 from steps.core.errors import StepError
 from steps.orchestration.schedules.exclusion_dates import CALENDAR, unusable_exclusions
-from steps.orchestration.schedules.status import stopped_schedules
+from steps.orchestration.schedules.status import GRACE, stopped_schedules
 from tiphys.clients.objects import ObjectClient
 from tiphys.doctor.findings import WARNING, Finding
+
+FIRST_GRACE = timedelta(minutes=2)
+"""How late a first run may be. It is short, so that a schedule that Argo ignores is found soon after an install."""
 
 
 def check(kube: ObjectClient) -> Iterator[Finding]:
@@ -18,7 +22,9 @@ def check(kube: ObjectClient) -> Iterator[Finding]:
         schedules = kube.all("cronworkflows")
     except StepError:
         return
-    for each in stopped_schedules(schedules):
+    # The local platform skips a schedule while no cluster needs it.
+    first_grace = FIRST_GRACE if kube.where.platform is None else GRACE
+    for each in stopped_schedules(schedules, first_grace=first_grace):
         yield Finding("schedules", WARNING, f"{each.seen}, so {each.effect}", (each.command,))
 
 

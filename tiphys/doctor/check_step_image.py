@@ -9,6 +9,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
+from steps.cluster.model.labels import CHECK_LABEL
 from steps.core.errors import StepError
 from steps.core.polling import poll
 from steps.core.template_version import VARIABLE
@@ -124,7 +125,7 @@ def probe_pod(image: StepImage, seconds: float, *, has_account: bool) -> Object:
     }
     if has_account:
         spec["serviceAccountName"] = _ACCOUNT
-    labels = image.metadata.get("labels", {}) | {"tiphys.dev/check": CHECK}
+    labels = image.metadata.get("labels", {}) | {CHECK_LABEL: CHECK}
     metadata = image.metadata | {"name": f"tiphys-image-check-{secrets.token_hex(3)}", "labels": labels}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
 

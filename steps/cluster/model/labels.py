@@ -26,5 +26,12 @@ PRODUCTION_ROWS_ANNOTATION = "tiphys.dev/production-rows"
 
 INTERNAL_LABEL = "tiphys.dev/internal"
 """Label that hides a template from users and from external callers."""
+
+CHECK_LABEL = "tiphys.dev/check"
+"""Label of a pod or a run that only checks an installation. Such a run is expected to fail."""
+
+ACTIVATED = "tiphys.dev/activated"
+"""Annotation of a CronWorkflow. Any change of it makes Argo read the CronWorkflow again."""
+
 TRIGGER_LABEL = "tiphys.dev/trigger"
 """Label of a run that names what has started it."""

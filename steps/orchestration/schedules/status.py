@@ -16,7 +16,7 @@ from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.cluster.health.finding import WARNING, Finding, unknown
 from steps.cluster.model.client import Kube
-from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL, GAME_DAY_LABEL
+from steps.cluster.model.labels import ACTIVATED, BACKUPS_LABEL, BINLOGS_LABEL, GAME_DAY_LABEL
 from steps.cluster.model.policy.backup_schedule import BackupSchedule, schedule_of
 from steps.cluster.model.policy.declaration import DOMAIN, JOIN_GUARD
 from steps.cluster.model.policy.declared import CONFIG_MAP
@@ -26,7 +26,7 @@ from steps.core.errors import BadParameters
 from steps.core.parameters import describe
 from steps.core.registry import steps_of
 from steps.core.text import sentence
-from steps.core.timestamps import require_time
+from steps.core.timestamps import format_time, require_time
 from steps.orchestration.schedules import start
 from steps.orchestration.schedules.exclusion_dates import CALENDAR, unusable_exclusions
 from steps.orchestration.schedules.idle import SCHEDULE
@@ -35,7 +35,7 @@ CHECK = "schedules"
 REAP = "reap"
 BACKUP_ANNOTATION = DOMAIN + start.BACKUP
 
-_SCHEDULES = {
+SCHEDULES = {
     REAP: ((), "interrupted runs are not rolled back, and backups with their own schedule do not start"),
     "check-all-clusters": ((), "the hourly check does not run"),
     BACKUP_SCHEDULE: ((BACKUPS_LABEL,), "nightly and weekly backups do not start"),
@@ -66,28 +66,39 @@ class StoppedSchedule:
     command: str
 
 
-def stopped_schedules(schedules: Sequence[Object], cluster: Cluster | None = None) -> Iterator[StoppedSchedule]:
-    """Yield the CronWorkflows of Tiphys that start no runs. With a `cluster`, omit those that it does not need."""
+@dataclass(frozen=True)
+class MissedRun:
+    """A run that Argo did not start. `command` removes the cause, or shows it."""
+
+    seen: str
+    command: str
+
+
+def stopped_schedules(
+    schedules: Sequence[Object], cluster: Cluster | None = None, *, first_grace: timedelta = GRACE
+) -> Iterator[StoppedSchedule]:
+    """Yield the CronWorkflows of Tiphys that start no runs. With a `cluster`, omit those that it does not need.
+
+    Args:
+        first_grace: How late the first run of a CronWorkflow may be.
+    """
+    now = datetime.now(UTC)
     for schedule in schedules:
-        if (name := name_of(schedule)) not in _SCHEDULES:
+        if (name := name_of(schedule)) not in SCHEDULES:
             continue
-        labels, effect = _SCHEDULES[name]
+        labels, effect = SCHEDULES[name]
         if cluster and labels and not any(cluster.labels.get(label) == "on" for label in labels):
             continue
-        target = f"cronworkflow {name} -n {Meta(schedule).namespace}"
         conditions = (schedule.get("status") or {}).get("conditions") or []
         errors = [each for each in conditions if each["type"] in _ERROR_CONDITIONS and each.get("status") == "True"]
         if schedule["spec"].get("suspend"):
-            resume = kubectl(f"""patch {target} --type merge -p '{{"spec":{{"suspend":false}}}}'""")
+            resume = kubectl(f"""patch {_target(schedule)} --type merge -p '{{"spec":{{"suspend":false}}}}'""")
             yield StoppedSchedule(name, f"the CronWorkflow {name} is suspended", effect, resume)
         elif errors:
             seen = f"the CronWorkflow {name} could not create its run: {errors[0].get('message', '').rstrip('.')}"
-            yield StoppedSchedule(name, seen, effect, f"kubectl get {target} -o yaml")
-        elif missed := missed_run(schedule, datetime.now(UTC)):
-            command = f"kubectl get {target} -o yaml"
-            if run := _blocking_run(schedule):
-                command = f"tiphys stop {run} -n {Meta(schedule).namespace}"
-            yield StoppedSchedule(name, f"the CronWorkflow {name} {missed}", effect, command)
+            yield StoppedSchedule(name, seen, effect, _show_command(schedule))
+        elif missed := missed_run(schedule, now, first_grace):
+            yield StoppedSchedule(name, f"the CronWorkflow {name} {missed.seen}", effect, missed.command)
 
 
 def parameter_problems(cluster: Cluster, find_template: Callable[[str], Object | None]) -> dict[str, str]:
@@ -156,26 +167,47 @@ def _warning(seen: str, effect: str, command: str) -> Finding:
     return Finding(CHECK, WARNING, seen, effect, command, [advice])
 
 
-def missed_run(schedule: Object, now: datetime) -> str:
-    """Describe any missed run or invalid schedule. Argo only logs the latter (workflow/cron/controller.go)."""
+def missed_run(schedule: Object, now: datetime, first_grace: timedelta = GRACE) -> MissedRun | None:
+    """Find a missed run or an invalid schedule. Argo only logs the latter (workflow/cron/controller.go)."""
     spec = schedule["spec"]
     has_own_condition = spec.get("when") and name_of(schedule) != SCHEDULE
     since = _last_run_or_change(schedule)
     if has_own_condition or since is None:
-        return ""
+        return None
+    grace = GRACE if _last_run(schedule) else first_grace
     for expression in spec.get("schedules") or []:
         if "@every" in expression:
             continue
         zone = f"TZ={spec['timezone']} " if spec.get("timezone") else ""
         try:
-            due = BackupSchedule._parse_any(zone + expression).latest(now - GRACE)
+            due = BackupSchedule._parse_any(zone + expression).latest(now - grace)
         except ValueError:
-            return f"has the invalid schedule {zone + expression!r}"
+            return MissedRun(f"has the invalid schedule {zone + expression!r}", _show_command(schedule))
         if since < due:
-            run = _blocking_run(schedule)
-            cause = f"its run {run} has not ended" if run else f"Argo was down, or it rejects {expression!r}"
-            return f"did not run at {due:%Y-%m-%d %H:%M} UTC ({cause})"
-    return ""
+            cause, command = _cause_and_command(schedule, expression, now)
+            return MissedRun(f"did not run at {due:%Y-%m-%d %H:%M} UTC ({cause})", command)
+    return None
+
+
+def _cause_and_command(schedule: Object, expression: str, now: datetime) -> tuple[str, str]:
+    if run := _blocking_run(schedule):
+        return f"its run {run} has not ended", f"tiphys stop {run} -n {Meta(schedule).namespace}"
+    if _last_run(schedule):
+        return f"Argo was down, or it rejects {expression!r}", _show_command(schedule)
+    activate = kubectl(f"annotate {_target(schedule)} {ACTIVATED}={format_time(now)} --overwrite")
+    return f"Argo saw it before its template, was down, or rejects {expression!r}", activate
+
+
+def _target(schedule: Object) -> str:
+    return f"cronworkflow {name_of(schedule)} -n {Meta(schedule).namespace}"
+
+
+def _show_command(schedule: Object) -> str:
+    return f"kubectl get {_target(schedule)} -o yaml"
+
+
+def _last_run(schedule: Object) -> str:
+    return str((schedule.get("status") or {}).get("lastScheduledTime") or "")
 
 
 def _blocking_run(schedule: Object) -> str:
@@ -186,6 +218,6 @@ def _blocking_run(schedule: Object) -> str:
 
 def _last_run_or_change(schedule: Object) -> datetime | None:
     metadata = schedule["metadata"]
-    times = [metadata.get("creationTimestamp"), (schedule.get("status") or {}).get("lastScheduledTime")]
+    times = [metadata.get("creationTimestamp"), _last_run(schedule)]
     times += [each.get("time") for each in metadata.get("managedFields") or [] if "f:spec" in each.get("fieldsV1", {})]
     return max(map(require_time, filter(None, times)), default=None)

@@ -1,6 +1,6 @@
 """Tests that a CronWorkflow which Argo silently ignores is found by its missed run."""
 
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -32,7 +32,7 @@ def changed(field):
     ],
 )
 def test_missed_run_is_reported(found, expected):
-    assert expected in missed_run(found, SUNDAY_NOON)
+    assert expected in missed_run(found, SUNDAY_NOON).seen
     assert [each.name for each in stopped_schedules([found])] == ["nightly-backup"]
 
 
@@ -49,7 +49,7 @@ def test_missed_run_is_reported(found, expected):
     ],
 )
 def test_run_that_was_not_due_is_not_reported(found):
-    assert missed_run(found, SUNDAY_NOON) == ""
+    assert missed_run(found, SUNDAY_NOON) is None
 
 
 @pytest.mark.parametrize(
@@ -61,3 +61,9 @@ def test_unfinished_run_does_not_hide_a_missed_one(policy, cause, command):
     (stopped,) = stopped_schedules([found])
     assert cause in stopped.seen
     assert stopped.command.startswith(command)
+
+
+@pytest.mark.parametrize(("status", "is_late"), [({}, True), ({"lastScheduledTime": "2026-12-27T11:50:00Z"}, False)])
+def test_only_the_first_run_has_the_short_grace(status, is_late):
+    found = schedule("*/5 * * * *", metadata={"creationTimestamp": "2026-12-27T11:49:00Z"}, status=status)
+    assert bool(missed_run(found, SUNDAY_NOON, timedelta(minutes=2))) is is_late
