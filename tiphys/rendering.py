@@ -152,8 +152,9 @@ class Rendering:
 def _chart_files(base_objects: list[dict[str, Any]]) -> dict[str, str]:
     files = {}
     volume = pack.gateway_objects()
+    hook = pack.activation_objects()
     policies = kustomize.build(pack.folder() / "overlays" / "network-policies" / "component")
-    for name, document in chart.documents([*base_objects, *volume, *policies]).items():
+    for name, document in chart.documents([*base_objects, *volume, *hook, *policies]).items():
         if name.endswith(".json"):
             text = json.dumps(document, indent=2) + "\n"
         else:

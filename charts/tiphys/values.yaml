@@ -106,6 +106,10 @@ eventBus:
     # Default: the cluster's default storage class.
     storageClass: ""
 
+activation:
+  # Run a hook after each install, upgrade or sync, without which Argo can start new schedules 20 minutes late.
+  enabled: true
+
 networkPolicies:
   # Create the policies that allow Tiphys's pods only the connections in docs/platforms.md#network-policies.
   enabled: false

@@ -6,6 +6,10 @@ from steps.core.runbook import runbook_modules
 lazy from steps.core.declare import StepCommand
 
 _SHARED_STEPS = {
+    "activate-schedules": (
+        "steps.orchestration.schedules.activation:activate_schedules",
+        "Make Argo start the schedules of a new installation.",
+    ),
     "call": ("steps.orchestration.call:call", "Start a runbook and wait for its result."),
     "drill-approval": ("steps.drills.approval:drill_approval", "Continue a drill if it has been approved."),
     "drill-late-report": ("steps.drills.report.step:drill_late_report", "Report on a drill that was stopped."),
@@ -14,7 +18,7 @@ _SHARED_STEPS = {
     "notify": ("steps.orchestration.notify.step:notify", "Report a run's failure or waiting approval."),
     "verify-remove": ("steps.backups.scratch.cluster:verify_remove", "Remove a verification's scratch cluster."),
 }
-"""The steps that several templates run. All others are listed in `STEPS` of their runbook's `runbook.py`."""
+"""The steps that no single template owns. All others are listed in `STEPS` of their runbook's `runbook.py`."""
 
 COMMANDS: dict[str, tuple[str, str]] = _SHARED_STEPS | {
     name: entry for module in runbook_modules() for name, entry in getattr(module, "STEPS", {}).items()

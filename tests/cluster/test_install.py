@@ -106,8 +106,8 @@ def test_install_is_idempotent_reports_conflicts_and_uninstalls_cleanly(
     assert bus["spec"]["jetstream"]["replicas"] == 3
     assert '"drills": "off"' in kubectl("-n", "tiphys", "get", "configmap", "tiphys-settings", "-o", "json")
     fewer, _ = install("--overlay", "single-node")
-    # The production overlay adds six NetworkPolicies and two PodDisruptionBudgets.
-    assert " unchanged, 8 removed" in fewer
+    # The production overlay adds seven NetworkPolicies and two PodDisruptionBudgets.
+    assert " unchanged, 9 removed" in fewer
     assert kubectl("-n", "tiphys", "get", "networkpolicies,poddisruptionbudgets", "-o", "name") == ""
 
     began = time.monotonic()

@@ -22,6 +22,7 @@ from tiphys.commands.install_options import (
 from tiphys.errors import ToolError
 from tiphys.runs.wrapping import fitted
 lazy from steps.clients.s3.gateway import NAME
+lazy from steps.orchestration.schedules import activation
 lazy from tiphys.clients.objects import ObjectClient
 lazy from tiphys.doctor import check_step_image, check_upgrade
 lazy from tiphys.doctor.check_parts import repository
@@ -116,7 +117,13 @@ WAITED_FOR = ("workflows-controller", "events-controller", "event-bus-version")
 @click.option("--backup-gateway-image", metavar="IMAGE", default="", help="versitygw image for the backup volume.")
 @click.option("--force-conflicts", is_flag=True, help="Overwrite fields that are owned by other field managers.")
 @click.option("--skip-checks", is_flag=True, help="Skip the checks of `tiphys doctor`.")
-@click.option("--wait/--no-wait", "then_wait", default=True, help="Wait until Tiphys is ready. [default: wait]")
+@click.option(
+    "--wait/--no-wait",
+    "then_wait",
+    default=True,
+    help="Wait until Tiphys is ready, and activate new schedules, which can otherwise start 20 minutes late. "
+    "[default: wait]",
+)
 @click.option(
     "--timeout", type=click.FloatRange(min=0), default=300, show_default=True, help="Maximum time to wait, in seconds."
 )
@@ -264,6 +271,7 @@ def install(  # noqa: C901
     if checks_image and not had_namespace:
         _check_image(kube, objects, "all objects were applied, but no run can start", "")
     if then_wait:
+        _activate_schedules(kube, timeout)
         _wait(
             kube, objects, timeout, 0 if install_plan.is_empty else ready.SETTLE_SECONDS, failed_before, lists_objects
         )
@@ -429,6 +437,17 @@ def _show_status(text: str) -> None:
     """Replace the terminal's last line. An empty text clears it for other output."""
     if sys.stderr.isatty():
         click.echo(f"\r\033[K{text}", unescaped(sys.stderr), nl=False)
+
+
+def _activate_schedules(kube: ObjectClient, seconds: float) -> None:
+    """Make Argo start the new schedules, and warn if it has not confirmed their templates."""
+    _show_status("Waiting for Argo to load the templates")
+    unconfirmed = activation.activate(kube, min(seconds, activation.WAIT_SECONDS))
+    _show_status("")
+    if unconfirmed:
+        reason = next(iter(unconfirmed.values())).rstrip(".")
+        click.echo(f"warning: {', '.join(unconfirmed)} may start up to 20 minutes late: {reason}", err=True)
+        click.echo(f"To try again: tiphys install -n {kube.namespace}", err=True)
 
 
 def _wait(

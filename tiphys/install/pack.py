@@ -223,6 +223,11 @@ def node_objects() -> list[Object]:
     return kustomize.read(folder() / "node-permissions" / "roles.yaml")
 
 
+def activation_objects() -> list[Object]:
+    """Return the hook for Helm and Argo CD, which the base does not contain."""
+    return kustomize.read(folder() / parts.ACTIVATION / "hook.yaml")
+
+
 def gateway_objects() -> list[Object]:
     """Return the backup volume's claim and the objects that serve it."""
     return kustomize.read(folder() / parts.VOLUME / "gateway.yaml")

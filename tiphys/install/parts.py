@@ -19,6 +19,8 @@ EVENTS = "events"
 DELEGATION = "delegation"
 """The admission policy, and the Roles that would be an administrator's without it."""
 VOLUME = "backup-volume"
+ACTIVATION = "activation"
+"""The hook that starts new schedules. `tiphys install` does its work itself."""
 NAMESPACE = "namespace"
 
 

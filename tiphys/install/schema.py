@@ -97,6 +97,7 @@ def values_schema(objects: list[Object]) -> Object:
         "delegation": _fields(enabled=_BOOLEAN),
         "nodePermissions": _fields(enabled=_BOOLEAN),
         "events": _fields(enabled=_BOOLEAN, namespace=_empty_or(_DNS_LABEL), existingSecret=_empty_or(_OBJECT_NAME)),
+        "activation": _fields(enabled=_BOOLEAN),
         "networkPolicies": _fields(enabled=_BOOLEAN),
         **_pod_values(replicas={"enum": [1, 3, 5]}),
         "serviceAccount": _fields(annotations=_map(_KEY, _SCALAR)),

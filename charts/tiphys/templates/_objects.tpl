@@ -109,7 +109,7 @@
     {{- $_ := set .object "imagePullSecrets" $secrets }}
   {{- end }}
   {{- /* The annotations usually grant access to the bucket, which only steps need. */}}
-  {{- if not (has (get .object.metadata.labels "tiphys.dev/part") (list "events" "backup-volume")) }}
+  {{- if not (has (get .object.metadata.labels "tiphys.dev/part") (list "events" "backup-volume" "activation")) }}
     {{- include "tiphys.add" (list .object.metadata "annotations" .root.Values.serviceAccount.annotations) }}
   {{- end }}
 {{- end }}

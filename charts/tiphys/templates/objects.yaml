@@ -32,7 +32,7 @@
 {{- end }}
 {{- /*
 Helm creates custom resources in the alphabetical order of their kinds, but keeps the order within a List. If a
-CronWorkflow is created before its template, Argo can take 20 minutes to schedule it.
+CronWorkflow is created before its template, Argo ignores it until the hook in activation.yaml has run.
 */}}
 ---
 apiVersion: v1

@@ -1,10 +1,10 @@
-# Removes everything but the team kit, so list it after other components. Each target selects the objects, and Kustomize
-# ignores the kind and name in the patch.
+# Removes everything but the team kit and its hook, so list it after other components. Each target selects the objects,
+# and Kustomize ignores the kind and name in the patch.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
   - target:
-      labelSelector: tiphys.dev/part
+      labelSelector: tiphys.dev/part,tiphys.dev/part!=activation
     patch: |
       $patch: delete
       kind: Any

@@ -14,7 +14,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.failures import NOTIFY
 from steps.clients.kube.metadata import Meta
 from steps.cluster.model.client import Kube
-from steps.cluster.model.labels import TRIGGER_LABEL
+from steps.cluster.model.labels import CHECK_LABEL, TRIGGER_LABEL
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.orchestration.notify import delivery, senders
@@ -100,6 +100,8 @@ def sweep(kube: Kube, list_runs: Callable[[], Sequence[Object]], now: datetime |
         return template is not None and _is_labelled(template)
 
     def is_ours(run: Run) -> bool:
+        if CHECK_LABEL in run.labels:
+            return False
         # Fall back to the run's `spec`, because an invalid or pending run may have no `storedWorkflowTemplateSpec`.
         templates = (run.status.get("storedWorkflowTemplateSpec") or run.spec).get("templates") or []
         if TRIGGER_LABEL in run.labels or _is_labelled(run.workflow):

@@ -27,12 +27,20 @@ class Helm:
     home: Path
 
     def run(
-        self, *words: str | Path, values: Object | str = "", kubeconfig: Path | None = None, ok: bool = True
+        self,
+        *words: str | Path,
+        values: Object | str = "",
+        kubeconfig: Path | None = None,
+        ok: bool = True,
+        hooks: bool = False,
     ) -> str:
         """Run Helm and return its output, or its error output if a failure is expected.
 
-        `values` is either a mapping or the text of a values file.
+        `values` is either a mapping or the text of a values file. Hooks are left out unless `hooks` is set,
+        because no controller would run their Job.
         """
+        if not hooks and words[0] in ("install", "upgrade", "template"):
+            words = (*words, "--no-hooks")
         environment = {"PATH": os.defpath, "HOME": str(self.home), "KUBECONFIG": str(kubeconfig or self.home / "none")}
         done = subprocess.run(
             [self.program, *words, *(["--values", "-"] if values else [])],

@@ -35,12 +35,6 @@ def archiver_versions(kube):
     return {each["image"].rpartition(":")[2] for each in archivers}
 
 
-def activate_schedules(kube):
-    """If Argo sees a CronWorkflow before its template, it looks again only after 20 minutes, or after a change."""
-    for schedule in kube.all("cronworkflows"):
-        kube.annotate("cronworkflows", name_of(schedule), {"example.com/templates": "installed"})
-
-
 def replace_routers(cluster):
     for pod in cluster.kube.routers(cluster.name):
         cluster.kube.delete("pods", name_of(pod))
@@ -54,7 +48,6 @@ def test_upgrade_of_tiphys_beside_the_application(platform, options):
     kube.create("secrets", object_of("Secret", key_policy.SECRET, stringData={"key": new_key()}))
     cluster = DeployedCluster(platform, options, options.versions[-1])
     cluster.deploy()
-    activate_schedules(kube)
     assert kube.cluster(cluster.name).spec["tlsUseSelfSigned"]
     platform.succeeds("backup", cluster=cluster.name)
     cluster.shop.archive("on")

@@ -67,6 +67,37 @@ spec:
         - port: 587
           protocol: TCP
 ---
+# The hook that starts new schedules connects to the API server. It accepts no connections.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: tiphys-activation
+  labels:
+    app.kubernetes.io/part-of: tiphys
+spec:
+  podSelector:
+    matchLabels:
+      tiphys.dev/check: schedules
+  policyTypes:
+    - Ingress
+    - Egress
+  ingress: []
+  egress:
+    - ports:
+        - port: 53
+          protocol: UDP
+        - port: 53
+          protocol: TCP
+        - port: 5353 # OpenShift's DNS pods
+          protocol: UDP
+        - port: 5353
+          protocol: TCP
+    - ports:
+        - port: 443
+          protocol: TCP
+        - port: 6443
+          protocol: TCP
+---
 # The webhook accepts connections from the whole cluster, so that an ingress controller can reach it. Requests are
 # authenticated by the bearer token. It can connect to DNS and the event bus.
 apiVersion: networking.k8s.io/v1

@@ -5,6 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from steps.cluster.model.labels import CHECK_LABEL
 from steps.core.errors import StepError
 from steps.orchestration.notify import delivery, state, sweep
 from steps.orchestration.notify.step import STATUS_VARIABLE, notify
@@ -110,6 +111,7 @@ def test_sweep_ignores_other_workflows_but_reports_an_invalid_run_of_ours(kube, 
             {"apiVersion": "argoproj.io/v1alpha1", "kind": "WorkflowTemplate", "metadata": metadata, "spec": {}},
         )
         add(kube, name, template=name, labels={}, node={})
+    add(kube, "template-check", labels={CHECK_LABEL: "schedules"}, node={}, cluster="other")
     reap.function("tiphys")
     assert receiver.titles("/a") == ["backup on demo could not start"]
 

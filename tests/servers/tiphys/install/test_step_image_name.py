@@ -92,5 +92,7 @@ def test_release_workflow_names_its_image_in_the_chart_and_the_kit(helm, tmp_pat
     subprocess.run(
         [shutil.which("bash"), "-ec", script], cwd=tmp_path, env={"GITHUB_REPOSITORY_OWNER": "Dba"}, check=True
     )
-    assert images_in(kustomized(manifests / "kit")) == {f"ghcr.io/dba/step:{VERSION}"}
+    kit = kustomized(manifests / "kit")
+    assert images_in(kit) == {f"ghcr.io/dba/step:{VERSION}"}
+    assert "activate-schedules" in kit
     assert images_in(helm.run("template", "tiphys", chart)) == {f"ghcr.io/dba/step:{VERSION}"}
