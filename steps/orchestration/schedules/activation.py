@@ -47,7 +47,7 @@ def activate(kube: KubeApi, seconds: float) -> dict[str, str]:
         The reason why there was no evidence, by the name of the CronWorkflow.
     """
     deadline = polling.now() + seconds
-    unconfirmed = {}
+    unconfirmed: dict[str, str] = {}
     for name, schedules in _schedules_by_template(kube).items():
         template = kube.find("workflowtemplates", name)
         if template is None:
