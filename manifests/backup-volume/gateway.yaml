@@ -68,7 +68,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: gateway
-          image: docker.io/versity/versitygw:v1.8.0
+          image: docker.io/versity/versitygw:v1.12.0
           # The proxy creates the folders. It creates "metadata" only if the volume lacks extended attributes.
           command:
             - sh

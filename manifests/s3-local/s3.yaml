@@ -33,7 +33,7 @@ spec:
         # Each folder is a bucket. Metadata is stored in separate files, because not all volumes support extended
         # attributes.
         - name: bucket
-          image: &image docker.io/versity/versitygw:v1.8.0
+          image: &image docker.io/versity/versitygw:v1.12.0
           command: [mkdir, -p, /data/buckets/tiphys, /data/metadata]
           resources: &resources
             requests: {cpu: 50m, memory: 64Mi}

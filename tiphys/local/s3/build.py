@@ -22,9 +22,9 @@ from tiphys.local.process.files import try_lock
 from tiphys.local.process.service import die_with_parent
 from tiphys.local.process.settings import cache_folder
 
-VERSION = "1.8.0"
+VERSION = "1.12.0"
 MODULE = "github.com/versity/versitygw/cmd/versitygw"
-GO_NEEDED = (1, 25)
+GO_NEEDED = (1, 26)
 """Minimum Go version, from the go.mod file of this versitygw release."""
 LIMIT_SECONDS = 600.0
 _WITHOUT_SYMBOLS = ("-gcflags=all=-dwarf=false", "-ldflags=-s -w")

@@ -25,9 +25,9 @@ from werkzeug.serving import make_server
 from tiphys.local.s3.credentials import REGION
 
 UPLOADS = ".sgwtmp"
-"""Directory in which versitygw 1.8 keeps a bucket's incomplete uploads. It is excluded from listings."""
+"""Directory in which versitygw keeps a bucket's incomplete uploads. It is excluded from listings."""
 ETAG = "user.etag"
-"""The extended attribute in which versitygw 1.8 keeps an object's ETag."""
+"""The extended attribute in which versitygw keeps an object's ETag."""
 DENIED = "<Error><Code>InvalidAccessKeyId</Code><Message>This is not the platform's access key.</Message></Error>"
 
 

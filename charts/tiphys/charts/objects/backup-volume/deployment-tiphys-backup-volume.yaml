@@ -42,7 +42,7 @@ spec:
                 secretKeyRef:
                   name: '@S3_SECRET@'
                   key: secretKey
-          image: docker.io/versity/versitygw:v1.8.0
+          image: docker.io/versity/versitygw:v1.12.0
           resources:
             limits:
               cpu: "1"
