@@ -38,7 +38,7 @@ spec:
               app.kubernetes.io/name: wordpress
       containers:
         - name: wordpress
-          image: docker.io/library/wordpress:6.8.3-php8.3-apache
+          image: docker.io/library/wordpress:7.2.0-php8.3-apache
           env:
             # The runbook create-database writes the Secret wordpress-db.
             - name: DB_HOST

@@ -22,7 +22,7 @@ RecordDrain = Callable[..., None]
 BASE = PROJECT / "manifests" / "base"
 NAMESPACE = "tiphys"
 """Namespace of the Tiphys service accounts and their Roles."""
-IMAGE = os.environ.get("TIPHYS_E2E_IMAGE", "docker.io/library/busybox:1.37")
+IMAGE = os.environ.get("TIPHYS_E2E_IMAGE", "docker.io/library/busybox:1.38")
 """Image for the test pods. Any image that has `sh` and `sleep` works."""
 HOSTNAME = "kubernetes.io/hostname"
 RUN_LABEL = "tiphys.dev/e2e"
