@@ -23,7 +23,7 @@ jobs:
       image: python:3.15-bookworm
       options: --init --cap-add SYS_PTRACE
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - name: Let git read the checkout, which belongs to the runner's user

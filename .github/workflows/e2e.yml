@@ -19,10 +19,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 350
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with:
           python-version-file: .python-version
       - name: Unload the AppArmor profile of the runner's MySQL, which would also confine the servers in kind
@@ -50,7 +50,7 @@ jobs:
       - name: Show the table of results
         if: ${{ !cancelled() }}
         run: cat build/e2e/*/results.md >>"$GITHUB_STEP_SUMMARY"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}
         with:
           name: e2e-${{ matrix.tier }}

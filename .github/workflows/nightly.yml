@@ -24,7 +24,7 @@ jobs:
       image: python:3.15-bookworm
       options: --init --cap-add SYS_PTRACE
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
           fetch-depth: 0  # One test runs the code of earlier releases.
