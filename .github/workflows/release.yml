@@ -95,6 +95,7 @@ jobs:
           image="ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/step"
           printf 'annotations:\n  tiphys.dev/step-image: %s\n' "$image" >>charts/tiphys/Chart.yaml
           printf 'images:\n  - {name: registry.invalid/tiphys/step, newName: %s}\n' "$image" >>manifests/kit/kustomization.yaml
+          sed -i '/^resources:/a\  - ../activation' manifests/kit/kustomization.yaml
       - name: Build the wheel and the kit
         run: |
           make setup
