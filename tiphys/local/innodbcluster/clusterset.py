@@ -12,8 +12,8 @@ from tiphys.local.innodbcluster.metadata import SCHEMA
 TAG_TRANSACTIONS = "/*!80300 SET gtid_next = 'AUTOMATIC:mysqlsh' */"
 """Statement that gives a session's transactions the GTID tag of MySQL Shell. Tags need MySQL 8.3 or later."""
 
-SKIP_REPLICA_START = "SET PERSIST_ONLY skip_replica_start = ON"
-"""Statement that MySQL Shell runs on every server that founds, joins or rejoins a cluster in a ClusterSet."""
+PERSISTED_SETTINGS = ("SET PERSIST_ONLY skip_replica_start = ON", "SET PERSIST_ONLY super_read_only = ON")
+"""Statements that MySQL Shell runs on every server that founds, joins or rejoins a cluster in a ClusterSet."""
 
 
 def replication_account(server_id: int) -> Account:

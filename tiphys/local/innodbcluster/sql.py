@@ -31,6 +31,7 @@ class Session:
         address: str | None = None,
         socket: str | None = None,
         read_seconds: int = READ_SECONDS,
+        program: str = "",
     ):
         """Connect over TCP to port 3306 of `address`, or through the Unix socket `socket`.
 
@@ -45,6 +46,7 @@ class Session:
             user=user,
             password=password,
             autocommit=True,
+            conn_attrs={"program_name": program} if program else {},
             connection_timeout=CONNECT_SECONDS,
             read_timeout=read_seconds,
             write_timeout=read_seconds,

@@ -15,6 +15,7 @@ from tiphys.local.operator.backups import BackupController
 from tiphys.local.operator.cluster import ClusterController
 from tiphys.local.operator.context import SharedContext
 from tiphys.local.operator.router_pods import RouterPodController
+from tiphys.local.platform.record import PartState, Record
 from tiphys.local.process.files import try_lock
 from tiphys.local.process.pace import Pace
 from tiphys.local.process.service import run_part
@@ -72,12 +73,12 @@ class Operator:
             found[0].wake.set()
 
 
-async def serve(kube: Kube, pace: Pace) -> None:
+async def serve(kube: Kube, pace: Pace, *, is_first_process: bool = False) -> None:
     await kube.wait_ready()
     pods = Informer(kube, "pods", labels=names.LABEL_CLUSTER)
     clusters = Informer(kube, "innodbclusters")
     with ThreadPoolExecutor(64, "sql") as threads:
-        shared = SharedContext(kube, clusters, pods, threads, pace)
+        shared = SharedContext(kube, clusters, pods, threads, pace, is_first_process)
         await Operator(shared, Informer(kube, "mysqlbackups")).run()
 
 
@@ -91,7 +92,8 @@ async def run(home: Path) -> int:
         return 1
     try:
         async with Kube.from_home(home) as kube:
-            await serve(kube, Settings.load(home).waits)
+            restarts = Record.load(home).parts.get("operator", PartState()).restarts
+            await serve(kube, Settings.load(home).waits, is_first_process=not restarts)
     finally:
         os.close(lock)
     return 0

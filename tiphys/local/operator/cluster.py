@@ -3,7 +3,6 @@
 import asyncio
 import logging
 import time
-from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 
@@ -13,14 +12,17 @@ from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.accounts import follows_9_3
 from tiphys.local.innodbcluster.backup_spec import parse_init
 from tiphys.local.innodbcluster.spec import ClusterSpec, InvalidSpec, parse
+from tiphys.local.innodbcluster.sql import SqlError
 from tiphys.local.operator import ensure, versions
 from tiphys.local.operator.context import ClusterContext, SharedContext
 from tiphys.local.operator.decide import awaits_expulsion
 from tiphys.local.operator.diagnose import Diagnosis, diagnose, has_many_primaries
+from tiphys.local.operator.dissolve import dissolve
 from tiphys.local.operator.group_recovery import GroupRecovery
 from tiphys.local.operator.member import ObservedServer, from_pod, seconds_since_deletion
 from tiphys.local.operator.member_actions import MemberActions
 from tiphys.local.operator.metadata_updates import MetadataUpdates
+from tiphys.local.operator.pod_events import NewPodChecks
 from tiphys.local.operator.probe import Prober
 from tiphys.local.operator.publish import (
     add_finalizer,
@@ -56,6 +58,7 @@ class ClusterController:
         self._recovery = GroupRecovery(self._context)
         self._metadata = MetadataUpdates(self._context)
         self._ensured: tuple[str, float] | None = None
+        self._may_dissolve = True
 
     async def run(self) -> None:
         """Reconcile in a loop, retrying after API errors."""
@@ -102,6 +105,8 @@ class ClusterController:
             return INVALID_POLL_SECONDS
         if deleting and not created and await self._waits_for_first_server(spec):
             return POLL_SECONDS
+        if deleting and created and self._may_dissolve:
+            await self._dissolve()
         if deleting:
             await ensure.scale_to_zero(kube, spec.name, spec.namespace)
         else:
@@ -129,14 +134,14 @@ class ClusterController:
         if not created and diagnosis.group and not deleting:
             await record_creation(kube, cluster)
             return BUSY_POLL_SECONDS
+        new = [m for pod, m in zip(pods, members, strict=True) if not m.guarded and self._new_pods.is_due(pod, m)]
+        unhandled = context.events.unhandled(pods, members)
+        due = {m.uid for m in members if m.uid in unhandled and (m.guarded or m in new)}
+        self._members.start(cluster, pods, members, diagnosis, deleting, due)
         if not deleting:
-            self._recovery.end_stuck_group(cluster, members, diagnosis, spec.instances)
-        new = [member for member in members if not member.guarded and self._new_pods.is_due(member.uid)]
-        self._members.start(cluster, pods, members, diagnosis, deleting, new)
-        if not deleting:
-            if created or new:
-                await self._recovery.start_group(cluster, spec, pods, members, diagnosis, created)
-            self._recovery.restore_quorum(cluster, members, diagnosis)
+            await self._recovery.start_group(cluster, spec, pods, members, diagnosis, is_due=bool(due))
+            if unhandled:
+                self._recovery.restore_quorum(cluster, members, diagnosis)
             self._metadata.start(spec, members, diagnosis)
             await self._metadata.restart_lost_routers(cluster, members, diagnosis)
             await ensure.ensure_routers(kube, spec, complete=len(diagnosis.online) >= spec.instances)
@@ -145,6 +150,24 @@ class ClusterController:
         complete = diagnosis.status == "ONLINE" and len(diagnosis.online) == len(pods) == spec.instances
         idle = complete and not context.tasks and not context.registrations.pending
         return POLL_SECONDS if idle else BUSY_POLL_SECONDS
+
+    async def _dissolve(self) -> None:
+        """Try once to dissolve the group through pod 0. The deletion continues after a failure."""
+        context = self._context
+        members = await self._read_members(context.pods("mysqld"))
+        diagnosis = diagnose(members, created=True, deleting=True)
+        online = [member for member in members if member.name in diagnosis.online]
+        primary = next((m for m in online if m.view and m.view.uuid == diagnosis.primary), None)
+        self._may_dissolve = False
+        if primary is None or not any(member.ordinal == 0 for member in online):
+            return
+        admin = await context.admin_account()
+        if follows_9_3(admin):
+            secondaries = [member.address for member in online if member is not primary]
+            try:
+                await context.in_thread(dissolve, primary.address, secondaries, admin)
+            except SqlError as error:
+                log.warning("task-failed", extra={"cluster": context.key[1], "task": "dissolve", "error": str(error)})
 
     async def _waits_for_first_server(self, spec: ClusterSpec) -> bool:
         """Operator 9.3 retries a deletion until it can connect to the first pod, unless the StatefulSet is gone."""
@@ -196,25 +219,3 @@ class ClusterController:
         has_cluster_finalizer = names.FINALIZER_CLUSTER in (cluster["metadata"].get("finalizers") or [])
         if not has_cluster_finalizer and any(member.configured for member in members):
             await set_cluster_finalizer(kube, cluster)
-
-
-class NewPodChecks:
-    """Tracks when each new pod of a cluster was last checked for readiness to join the group.
-
-    A pod is due for a check every `check_seconds`. `now` is a monotonic clock that returns seconds.
-    """
-
-    def __init__(self, check_seconds: float, now: Callable[[], float] = time.monotonic):
-        self._check_seconds, self._now = check_seconds, now
-        self._last_checks: dict[str, float] = {}
-
-    def is_due(self, uid: str) -> bool:
-        """Return whether it is time to check if a new pod can join the group, and record the check if so.
-
-        Call this on every reconcile.
-        """
-        now = self._now()
-        if uid in self._last_checks and now - self._last_checks[uid] < self._check_seconds:
-            return False
-        self._last_checks[uid] = now
-        return True

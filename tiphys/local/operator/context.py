@@ -17,6 +17,7 @@ from tiphys.local.innodbcluster.sql import SqlError
 from tiphys.local.operator.channels import ChannelRefusals
 from tiphys.local.operator.group import GroupError
 from tiphys.local.operator.group_monitor import GroupMonitor
+from tiphys.local.operator.pod_events import PodEvents
 from tiphys.local.operator.registration import Registrations
 from tiphys.local.operator.rejoin import RejoinAttempts
 from tiphys.local.operator.status_reporter import StatusReporter
@@ -34,6 +35,7 @@ class SharedContext:
         pods: Informer for the pods of all clusters.
         threads: Thread pool for blocking SQL calls.
         pace: The operator's configured delays.
+        is_first_process: Whether this process has started with the local platform, and not after a crash.
     """
 
     kube: Kube
@@ -41,6 +43,7 @@ class SharedContext:
     pods: Informer
     threads: ThreadPoolExecutor
     pace: Pace
+    is_first_process: bool = False
 
 
 class ClusterContext:
@@ -57,6 +60,7 @@ class ClusterContext:
         registrations: Tracks the members that are not in the metadata yet.
         rejoins: Tracks the members that failed to join.
         channels: Tracks the members that were rejected because of a replication channel.
+        events: Tracks the pods whose creation, restart or deletion is being handled.
     """
 
     def __init__(self, shared: SharedContext, key: Key) -> None:
@@ -68,6 +72,7 @@ class ClusterContext:
         self.registrations = Registrations(shared.pace.register_seconds)
         self.rejoins = RejoinAttempts()
         self.channels = ChannelRefusals()
+        self.events = PodEvents(is_first_process=shared.is_first_process)
         self._secrets: dict[str, dict[str, str]] = {}
 
     def pods(self, component: str) -> list[dict[str, Any]]:

@@ -56,14 +56,7 @@ class Errant:
     count: int
 
 
-@dataclass(frozen=True)
-class Lost:
-    """A server that still considers itself a member, although the majority of the group has expelled it."""
-
-    member: ObservedServer
-
-
-Action = Join | Leave | AllowShutdown | AllowDeletion | SetSeeds | Errant | Lost
+Action = Join | Leave | AllowShutdown | AllowDeletion | SetSeeds | Errant
 
 
 def decide(members: Sequence[ObservedServer], diagnosis: Diagnosis, deleting: bool) -> list[Action]:
@@ -123,7 +116,7 @@ def _decide_for_joining(member: ObservedServer, diagnosis: Diagnosis) -> Action 
     is_listed = any(peer.uuid == view.uuid for peer in group.peers)
     if view.state in IN_GROUP:
         if not is_listed:
-            return Lost(member)
+            return None
         expected_seeds = seeds(peer.address for peer in group.peers)
         return SetSeeds(member, expected_seeds) if view.state == "ONLINE" and view.seeds != expected_seeds else None
     if is_listed:

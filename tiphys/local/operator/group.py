@@ -26,12 +26,6 @@ START_SECONDS = 120
 LEAVE_SECONDS = 30
 """Timeout in seconds for a member to leave a group that can still reach consensus."""
 
-LONGEST_LEAVE = 240
-"""Timeout in seconds for leaving a group that cannot reach consensus.
-
-In that situation, MySQL itself waits for two consecutive timeouts of one minute each.
-"""
-
 CLONE_BYTES = 256 * 1024 * 1024
 """Data size above which an empty member is cloned from a donor. Up to this size, it recovers from the binary log."""
 
@@ -58,7 +52,7 @@ def _prepare(session: Session, admin: Account, recovery: Account, group_seeds: s
     )
     session.rows("SET GLOBAL group_replication_group_seeds=%s", (group_seeds,))
     if follows_9_3(admin):
-        session.run(clusterset.SKIP_REPLICA_START)
+        session.run(*clusterset.PERSISTED_SETTINGS)
 
 
 def _state(session: Session) -> str:
@@ -166,16 +160,13 @@ def set_seeds(address: str, admin: Account, places: str) -> None:
         session.rows("SET GLOBAL group_replication_group_seeds=%s", (places,))
 
 
-def leave(address: str, admin: Account, seconds: int = LEAVE_SECONDS) -> None:
+def leave(address: str, admin: Account) -> None:
     """Remove a server from its group gracefully, so that the other members need not detect a failure.
-
-    Args:
-        seconds: Timeout. Leaving a group that cannot reach consensus takes more than a minute.
 
     Raises:
         SqlError: The server is not responding.
     """
-    with Session(admin.user, admin.password, address=address, read_seconds=seconds) as session:
+    with Session(admin.user, admin.password, address=address, read_seconds=LEAVE_SECONDS) as session:
         session.run("STOP GROUP_REPLICATION")
 
 

@@ -1,4 +1,4 @@
-"""Bootstrap a cluster's group if none is running, and repair a group that cannot recover on its own."""
+"""Bootstrap a cluster's group if none is running, and restore a lost quorum."""
 
 import json
 import logging
@@ -16,13 +16,8 @@ from tiphys.local.operator.context import ClusterContext
 from tiphys.local.operator.diagnose import Diagnosis
 from tiphys.local.operator.member import ObservedServer
 from tiphys.local.operator.publish import add_finalizer
-from tiphys.local.operator.rejoin import STUCK_TEXT
 
 log = logging.getLogger(__name__)
-
-
-END_GROUP = "end-group"
-"""Key in `ClusterContext.tasks` for the task that stops a stuck replication group."""
 
 REBOOT_RETRY_SECONDS = 70.0
 """Interval between the reboots that MySQL Shell rejects, as observed with Oracle's operator."""
@@ -42,12 +37,17 @@ class GroupRecovery:
         pods: Sequence[Object],
         members: Sequence[ObservedServer],
         diagnosis: Diagnosis,
-        created: bool,
+        *,
+        is_due: bool,
     ) -> None:
         """Bootstrap the group if none is running and `reboot.choose_seed` allows it.
 
         The controller awaits this call, so two bootstraps never run concurrently.
+
+        Args:
+            is_due: Whether the operator is handling the creation, restart or deletion of a pod.
         """
+        created = bool((cluster.get("status") or {}).get("createTime"))
         context, meta = self._context, cluster["metadata"]
         text = (meta.get("annotations") or {}).get(names.ANNOTATION_BOOTSTRAP)
         if diagnosis.group is not None:
@@ -60,6 +60,8 @@ class GroupRecovery:
         self._was_offline |= diagnosis.status.startswith("OFFLINE")
         if self._outage_since is None:
             self._outage_since = time.monotonic()
+        if not is_due:
+            return
         intent = reboot.BootstrapIntent(**json.loads(text)) if text else None
         outage = time.monotonic() - self._outage_since
         decision = reboot.choose_seed(members, spec.instances, created, intent, outage)
@@ -73,7 +75,7 @@ class GroupRecovery:
         member = decision.member
         assert member.view is not None
         pod = next(pod for pod in pods if pod["metadata"]["uid"] == member.uid)
-        if refusal := context.channels.reason(member, pod):
+        if refusal := context.channels.reason(member):
             await context.reporter.record_event(cluster, "CannotReboot", refusal, "Warning")
             return
         if created and (shell_error := reboot.reboot_error(member, members)):
@@ -84,6 +86,7 @@ class GroupRecovery:
         await context.reporter.record_event(cluster, reason, f"{verb} cluster at {member.name}")
         await add_finalizer(context.kube, "pods", pod, names.FINALIZER_MEMBER)
         context.monitor.reset()
+        context.events.handle_all()
         admin, recovery = await context.admin_account(), await context.recovery_account()
         try:
             await context.in_thread(group.bootstrap, member.address, admin, recovery, spec.group_name)
@@ -127,17 +130,3 @@ class GroupRecovery:
         text = f"Restoring quorum of cluster from {survivor.name}"
         await self._context.reporter.record_event(cluster, "RestoreQuorum", text)
         await self._context.in_thread(quorum.force_quorum, survivor.address, await self._context.admin_account())
-
-    def end_stuck_group(
-        self, cluster: Object, members: Sequence[ObservedServer], diagnosis: Diagnosis, expected: int
-    ) -> None:
-        """If a group keeps rejecting a member's joins, start a task that stops the group so that it can be rebooted."""
-        busy = any(member.uid in self._context.tasks for member in members)
-        if not busy and self._context.rejoins.is_stuck(members, diagnosis, expected):
-            self._context.start_task(END_GROUP, partial(self._end_group, cluster, diagnosis))
-
-    async def _end_group(self, cluster: Object, diagnosis: Diagnosis) -> None:
-        context = self._context
-        assert diagnosis.group is not None
-        await context.reporter.record_event(cluster, "RebootStuckGroup", STUCK_TEXT, "Warning")
-        await context.in_thread(context.rejoins.end_group, diagnosis.group, await context.admin_account())

@@ -1,6 +1,6 @@
 """Carry out the actions from `decide`, which add and remove group members and release deleted pods."""
 
-from collections.abc import Sequence
+from collections.abc import Sequence, Set
 from functools import partial
 
 from steps.clients.kube.api import Object
@@ -8,9 +8,8 @@ from tiphys.local.innodbcluster import names
 from tiphys.local.operator import group
 from tiphys.local.operator.abandoned_pods import AbandonedPods
 from tiphys.local.operator.context import ClusterContext
-from tiphys.local.operator.decide import AllowDeletion, AllowShutdown, Errant, Join, Leave, Lost, SetSeeds, decide
+from tiphys.local.operator.decide import AllowDeletion, AllowShutdown, Errant, Join, Leave, SetSeeds, decide
 from tiphys.local.operator.diagnose import Diagnosis
-from tiphys.local.operator.group_recovery import END_GROUP
 from tiphys.local.operator.member import ObservedServer
 from tiphys.local.operator.publish import add_finalizer, remove_finalizers
 from tiphys.local.operator.registration import join_error
@@ -30,13 +29,13 @@ class MemberActions:
         members: Sequence[ObservedServer],
         diagnosis: Diagnosis,
         deleting: bool,
-        new: Sequence[ObservedServer],
+        due: Set[str],
     ) -> None:
         """Start tasks for the actions that `decide` returns, skipping any that are running or must wait.
 
         Args:
             deleting: Whether the InnoDBCluster is being deleted.
-            new: The new members whose readiness to join is checked in this reconcile.
+            due: UIDs of the pods whose creation or restart the operator handles in this reconcile.
         """
         context = self._context
         by_uid = {pod["metadata"]["uid"]: pod for pod in pods}
@@ -44,22 +43,16 @@ class MemberActions:
             member = action.member
             pod = by_uid[member.uid]
             match action:
-                case Join() if refusal := context.channels.reason(member, pod):
+                case Join() | Errant() if member.uid not in due:
+                    pass
+                case Join() if refusal := context.channels.reason(member):
                     work = partial(context.reporter.record_event, cluster, "CannotJoin", refusal, "Warning")
                     context.start_task("channel", work)
                 case Join():
-                    must_wait = not member.guarded and member not in new
-                    if not must_wait and not self._is_busy(members, diagnosis) and context.rejoins.may_begin(action):
+                    if not self._is_busy(members, diagnosis) and context.rejoins.may_begin(member):
                         context.start_task(member.uid, partial(self._join, cluster, pod, action, diagnosis))
                 case Leave():
-                    reason = "because its pod is being deleted"
-                    context.start_task(member.uid, partial(self._leave, cluster, member, reason, group.LEAVE_SECONDS))
-                case Lost():
-                    if context.rejoins.may_leave(action):
-                        reason = "because the group no longer lists it"
-                        context.start_task(
-                            member.uid, partial(self._leave, cluster, member, reason, group.LONGEST_LEAVE)
-                        )
+                    context.start_task(member.uid, partial(self._leave, cluster, member))
                 case AllowShutdown():
                     work = partial(remove_finalizers, context.kube, "pods", pod, names.FINALIZER_MEMBER)
                     context.start_task(f"allow-shutdown {member.uid}", work)
@@ -79,7 +72,7 @@ class MemberActions:
     def _is_busy(self, members: Sequence[ObservedServer], diagnosis: Diagnosis) -> bool:
         """Return whether a join must wait, because the operator adds only one member at a time."""
         tasks = self._context.tasks
-        working = END_GROUP in tasks or any(member.uid in tasks for member in members)
+        working = any(member.uid in tasks for member in members)
         return working or self._context.registrations.awaits(diagnosis)
 
     async def _join(self, cluster: Object, pod: Object, action: Join, diagnosis: Diagnosis) -> None:
@@ -93,19 +86,19 @@ class MemberActions:
         await context.reporter.record_event(cluster, reason, f"{verb} {member.name} to cluster{method}")
         await add_finalizer(context.kube, "pods", pod, names.FINALIZER_MEMBER)
         if error := join_error(member, diagnosis):
-            context.rejoins.note_failure(member.uid, 0.0, refused=False)
+            context.rejoins.note_failure(member)
             raise group.GroupError(error)
         context.reporter.expect_member(member.uid)
         if not action.rejoin:
             context.registrations.joins(member.view.uuid, diagnosis.primary)
         await context.in_thread(context.rejoins.join, member, admin, recovery, peers, clone)
 
-    async def _leave(self, cluster: Object, member: ObservedServer, reason: str, timeout: int) -> None:
+    async def _leave(self, cluster: Object, member: ObservedServer) -> None:
         context = self._context
-        await context.reporter.record_event(cluster, "Leave", f"Removing {member.name} from the group {reason}")
-        await context.in_thread(group.leave, member.address, await context.admin_account(), timeout)
-        if member.deleting is not None:
-            await context.in_thread(group._finish_removal, member.address, await context.admin_account())
+        text = f"Removing {member.name} from the group because its pod is being deleted"
+        await context.reporter.record_event(cluster, "Leave", text)
+        await context.in_thread(group.leave, member.address, await context.admin_account())
+        await context.in_thread(group._finish_removal, member.address, await context.admin_account())
 
     async def _set_seeds(self, member: ObservedServer, seeds: str) -> None:
         await self._context.in_thread(group.set_seeds, member.address, await self._context.admin_account(), seeds)

@@ -9,7 +9,7 @@ class Pace:
 
     Attributes:
         pre_stop_seconds: Delay between the deletion of a server pod and the server's shutdown.
-        check_seconds: Interval between checks of a new server pod until its server can join the group.
+        check_seconds: Delay before the second check of a new server pod. It doubles until the pod is configured.
         register_seconds: Delay before a member that has come ONLINE is added to the cluster metadata.
         deaf_seconds: Time after the primary's server exits during which group changes do not update pod labels.
     """

@@ -20,10 +20,7 @@ from tiphys.local.innodbcluster.accounts import Account
 from tiphys.local.innodbcluster.sql import SqlError
 from tiphys.local.operator import group, quorum
 from tiphys.local.operator.group import GroupError
-from tiphys.local.operator.rejoin import (
-    RejoinAttempts,
-    names_old_incarnation,
-)
+from tiphys.local.operator.rejoin import RejoinAttempts
 
 
 def rows(server: Any, statement: str) -> list[Any]:
@@ -102,7 +99,6 @@ def test_group_stuck_on_an_old_incarnation_is_detected_and_restarts_without_loss
         assert rows(left, members) == [(left.address, "ONLINE")]
         with pytest.raises(SqlError, match="4118|majority"):
             rows(left, f"SET GLOBAL group_replication_force_members='127.0.0.1:{left.group_port}'")
-        assert not names_old_incarnation(left.address, admin, 30)
         monkeypatch.setattr(outage, "STUCK_SECONDS", 1)
 
         def is_reported_as_stuck() -> bool:
@@ -117,13 +113,12 @@ def test_group_stuck_on_an_old_incarnation_is_detected_and_restarts_without_loss
 
         trying = threading.Thread(target=try_to_join, daemon=True)
         trying.start()
-        eventually(lambda: names_old_incarnation(left.address, admin, 30), "the join to be rejected", interval=0.1)
         eventually(is_reported_as_stuck, "check-cluster to notice")
         joiner.kill()  # Kill the joiner, because its attempt would take a minute to time out.
         trying.join(60)
         joiner.start()
         acknowledged = rows(left, "SELECT COUNT(*) FROM lasting.t")
-        # Kill the server instead of calling `RejoinAttempts.end_group`, because a clean stop takes over a minute.
+        # Kill the server, because a clean stop takes over a minute.
         left.kill()
         left.start()
         left.wait()

@@ -1,4 +1,4 @@
-"""Tests of when the local operator notices group changes and checks new pods, and of its timing settings."""
+"""Tests of when the local operator notices group changes, and of its timing settings."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -6,7 +6,6 @@ from pathlib import Path
 import pytest
 
 from tests.help.local.operator import inside, member, outside, peers
-from tiphys.local.operator.cluster import NewPodChecks
 from tiphys.local.operator.diagnose import diagnose
 from tiphys.local.operator.group_monitor import GroupMonitor
 from tiphys.local.operator.member import ObservedServer
@@ -64,16 +63,6 @@ def test_reset_resumes_monitoring_at_once() -> None:
     assert not monitor.notices(replace(member(0), running=False), *group(1, m1="ONLINE", m2="ONLINE"))
     monitor.reset()
     assert monitor.notices(*group(primary=1))
-
-
-def test_new_pod_is_checked_at_once_and_then_at_intervals() -> None:
-    time = [0.0]
-    checks = NewPodChecks(30.0, lambda: time[0])
-    checked = []
-    for time[0] in range(0, 100, 5):
-        if checks.is_due("uid"):
-            checked.append(time[0])
-    assert checked == [0, 30, 60, 90] and checks.is_due("another")
 
 
 def test_pace_is_saved_and_sets_the_default_pre_stop_time(tmp_path: Path) -> None:

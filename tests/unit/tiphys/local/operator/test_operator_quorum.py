@@ -1,6 +1,4 @@
-"""Tests of the local operator's decisions on forcing a quorum, rejoining members and restarting a stuck group."""
-
-from typing import Any
+"""Tests of the local operator's decisions on forcing a quorum and rejoining members."""
 
 import pytest
 
@@ -8,17 +6,13 @@ from tests.help.local.operator import going, inside, member, outside, peers
 from tests.help.mysql.group import Server
 from tiphys.local.innodbcluster.accounts import Account
 from tiphys.local.innodbcluster.sql import SqlError
-from tiphys.local.operator import group, quorum, rejoin
-from tiphys.local.operator.decide import Join, Lost, decide
-from tiphys.local.operator.diagnose import Diagnosis, diagnose
+from tiphys.local.operator import group, quorum
+from tiphys.local.operator.decide import decide
+from tiphys.local.operator.diagnose import diagnose
 from tiphys.local.operator.member import ObservedServer
 from tiphys.local.operator.rejoin import (
-    ERROR_SECONDS,
     FIRST_PAUSE,
-    GAP_SECONDS,
     LONGEST_PAUSE,
-    LOST_SECONDS,
-    STUCK_SECONDS,
     RejoinAttempts,
 )
 
@@ -82,118 +76,23 @@ def test_clearing_force_members_is_retried_while_the_server_is_busy(monkeypatch:
 
 # Tests of rejoining members, and of groups that keep rejecting them.
 
-HALF = [member(0, inside(0, peers(0, m0="ONLINE"))), member(1, outside(1)), member(2, outside(2))]
-
-
-def diagnosis_of(members: list[ObservedServer]) -> Diagnosis:
-    return diagnose(members, created=True, deleting=False)
-
-
-class ManualAttempts(RejoinAttempts):
-    """`RejoinAttempts` with a clock that the test controls."""
-
-    def __init__(self) -> None:
-        self.time = 0.0
-        super().__init__(lambda: self.time)
-
-    def may(self, of: ObservedServer) -> bool:
-        return self.may_begin(Join(of, rejoin=True))
-
-    def fails(self, of: ObservedServer, took: float = 60.0, refused: bool = True) -> None:
-        self.time += took
-        self.note_failure(of.uid, took, refused)
-
 
 def test_failed_joins_are_retried_with_backoff() -> None:
-    attempts = ManualAttempts()
+    time = [0.0]
+    attempts = RejoinAttempts(lambda: time[0])
     pauses = []
     for _ in range(8):
-        attempts.fails(HALF[1], took=1.0, refused=False)
-        began = attempts.time
-        while not attempts.may(HALF[1]):
-            attempts.time += 0.5
-        pauses.append(attempts.time - began)
-        assert attempts.may(HALF[2]), "others need not wait"
+        attempts.note_failure(member(1))
+        assert attempts.may_begin(member(2)), "others need not wait"
+        began = time[0]
+        while not attempts.may_begin(member(1)):
+            time[0] += 0.5
+        pauses.append(time[0] - began)
     assert pauses[0] == FIRST_PAUSE and pauses[-1] == LONGEST_PAUSE and pauses == sorted(pauses)
-    assert not attempts.is_stuck(HALF, diagnosis_of(HALF), 3), "no failure mentioned an old incarnation"
 
 
-def test_rejoin_of_a_server_in_error_state_is_delayed() -> None:
-    attempts, expelled = ManualAttempts(), member(1, outside(1, state="ERROR"))
-
-    def waited() -> float:
-        began = attempts.time
-        while not attempts.may(expelled):
-            attempts.time += 1.0
-        return attempts.time - began
-
-    assert waited() == ERROR_SECONDS
-    assert attempts.may(HALF[1]), "an OFFLINE server has finished its auto-rejoin attempts"
-    attempts.time += GAP_SECONDS + 1.0
-    assert waited() == ERROR_SECONDS, "a later expulsion starts a new delay"
-
-
-def test_server_that_the_group_does_not_list_leaves_after_a_timeout() -> None:
-    attempts, two = ManualAttempts(), peers(0, m0="ONLINE", m1="ONLINE")
+def test_server_that_the_group_has_expelled_is_left_alone() -> None:
+    two = peers(0, m0="ONLINE", m1="ONLINE")
     alone = member(2, inside(2, peers(0, m0="UNREACHABLE", m1="UNREACHABLE", m2="ONLINE")))
     members = [member(0, inside(0, two)), member(1, inside(1, two)), alone]
-    (lost,) = decide(members, diagnosis_of(members), deleting=False)
-    assert lost == Lost(alone)
-    while not attempts.may_leave(lost):
-        attempts.time += 1.0
-    assert attempts.time == LOST_SECONDS
-
-    stale = member(2, inside(2, peers(0, m0="ONLINE", m1="ONLINE", m2="ONLINE")))
-    assert decide([*members[:2], stale], diagnosis_of([*members[:2], stale]), deleting=False) == [Lost(stale)]
-    listed = [member(n, inside(n, peers(0, m0="ONLINE", m1="ONLINE", m2="UNREACHABLE"))) for n in (0, 1)]
-    assert Lost(alone) not in decide([*listed, alone], diagnosis_of([*listed, alone]), deleting=False), (
-        "the group has not expelled it yet"
-    )
-
-
-def test_stuck_group_is_restarted_only_if_no_data_can_be_lost() -> None:
-    attempts = ManualAttempts()
-    attempts.fails(HALF[1], took=STUCK_SECONDS / 2)
-    assert not attempts.is_stuck(HALF, diagnosis_of(HALF), 3), "the group may still expel the old incarnation"
-    attempts.fails(HALF[1], took=STUCK_SECONDS / 2)
-    assert attempts.is_stuck(HALF, diagnosis_of(HALF), 3)
-
-    def stuck(*members: ObservedServer) -> bool:
-        return attempts.is_stuck(members, diagnosis_of(list(members)), 3)
-
-    assert not stuck(HALF[0], HALF[1]), "the missing server might have newer data"
-    assert not stuck(HALF[0], HALF[1], member(2, None)), "a server is not responding"
-    assert not stuck(HALF[0], HALF[1], member(2, outside(2, last=11))), "a server has transactions that the group lacks"
-    two = peers(0, m0="ONLINE", m1="ONLINE")
-    joined = [member(0, inside(0, two)), member(1, inside(1, two)), HALF[2]]
-    assert not stuck(*joined), "a majority can expel the old incarnation"
-    listed = peers(0, m0="ONLINE", m1="UNREACHABLE")
-    assert not stuck(member(0, inside(0, listed)), *HALF[1:]), "a lost quorum is forced instead"
-    attempts.fails(HALF[1], refused=False)
-    assert not stuck(*HALF), "the last failure had another cause"
-
-
-def test_end_group_skips_unreachable_members(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The group still lists an unreachable member, but the member's address may belong to a deleted pod."""
-    calls: list[str] = []
-    monkeypatch.setattr(group, "leave", lambda address, *_: calls.append(address))
-    view = peers(1, m0="UNREACHABLE", m1="ONLINE", m2="RECOVERING")
-    RejoinAttempts().end_group(inside(1, view), Account("", ""))
-    assert calls == [peer.address for peer in view[1:]]
-
-
-def test_only_a_recent_old_incarnation_error_counts_as_a_rejection(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    attempts = ManualAttempts()
-
-    def join(*_: Any) -> None:
-        attempts.time += 61.0
-        raise SqlError("3092")
-
-    monkeypatch.setattr(group, "join", join)
-    for last, stuck in ((50.0, False), (5.0, True)):
-        monkeypatch.setattr(rejoin, "names_old_incarnation", lambda _peer, _admin, within, last=last: last < within)
-        with pytest.raises(SqlError):
-            attempts.join(HALF[1], Account("", ""), Account("", ""), ["127.0.0.9"], False)
-        assert attempts.is_stuck(HALF, diagnosis_of(HALF), 3) is stuck
+    assert decide(members, diagnose(members, created=True, deleting=False), deleting=False) == []
