@@ -89,7 +89,7 @@ e2e: setup ## Run the runbooks on a cluster with Argo and the operator: make e2e
 		--bucket '$(call given,BUCKET)' --s3-endpoint '$(call given,S3_ENDPOINT)' --s3-region '$(call given,S3_REGION)' \
 		--lose-node '$(call given,LOSE_NODE)' --return-node '$(call given,RETURN_NODE)' --events '$(call given,EVENTS,yes)' \
 		--wordpress-image '$(call given,WORDPRESS_IMAGE)' --previous '$(call given,PREVIOUS)' \
-		--delegation '$(call given,DELEGATION,no)' -- $(ARGS)
+		--stop-operator '$(call given,STOP_OPERATOR,no)' --delegation '$(call given,DELEGATION,no)' -- $(ARGS)
 
 e2e-parts: setup ## Test evictions and the installer on a cluster, and drain a node: make e2e-parts KUBECONFIG=...
 	@TIPHYS_E2E_KUBECONFIG='$(call given,KUBECONFIG)' pytest --all-tiers tests/cluster

@@ -246,9 +246,12 @@ rules:
     resources: ["configmaps"]
     resourceNames: ["tiphys-encryption"]
     verbs: ["patch"]
+  # The join guard rejoins no server while a run works on the cluster. A delayed standby waits for a promotion.
+  - apiGroups: ["argoproj.io"]
+    resources: ["workflows"]
+    verbs: ["list"]
 ---
-# A standby's follower needs this in addition to the role tiphys-binlogs. It reports in an annotation of the cluster,
-# and annotates a server's pod to make the operator rejoin it.
+# A standby's follower needs this in addition to the role tiphys-binlogs. It reports in an annotation of the cluster.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -259,13 +262,6 @@ rules:
   - apiGroups: ["mysql.oracle.com"]
     resources: ["innodbclusters"]
     verbs: ["patch"]
-  - apiGroups: [""]
-    resources: ["pods"]
-    verbs: ["patch"]
-  # A delayed standby waits for a promotion that has a target.
-  - apiGroups: ["argoproj.io"]
-    resources: ["workflows"]
-    verbs: ["list"]
 ---
 # The step that restores a physical backup needs this in addition to the runbook role. It replaces the new cluster's
 # root password and deletes its donor Secret. The names vary, so RBAC cannot restrict the rule to those two Secrets.

@@ -130,7 +130,7 @@ def settle(kube: Kube, cluster: str, lock: ClusterLock | None = None) -> str:
 def clear_members(kube: Kube, move: Move, topology: Topology, *, has_ended: bool = False) -> None:
     """Remove the channel from former primaries and clones, which the operator would not rejoin."""
     credentials = root_credentials(kube, kube.cluster(move.cluster))
-    release_servers(kube, topology, credentials)
+    release_servers(ClusterHandle(kube, move.cluster, credentials), topology)
     secondaries = {member.pod for member in topology.secondaries}
     for pod, address in server_addresses(kube.servers(move.cluster)).items():
         if has_ended or pod in secondaries:

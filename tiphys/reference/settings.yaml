@@ -208,6 +208,7 @@
     eventBus.persistence: >-
       Each replica's volume, by default `{enabled: true, size: 2Gi}`, with an optional `storageClass`. **Without it,
       triggers stop when the bus's pod is replaced.**
+    activation.enabled: "`false` omits the [hook](helm.md#the-hook) that starts new schedules."
     networkPolicies.enabled: "`true` adds the [network policies](platforms.md#network-policies)."
     commonLabels: Labels for every object and pod, including scratch clusters.
     env: "Environment variables, such as a [proxy](platforms.md#proxies-and-private-cas), for all pods but the event bus."
@@ -306,8 +307,6 @@
     tiphys.dev/physical-backup: An annotation with the physical backup from which the cluster was created.
     tiphys.dev/restore-time-zone: An annotation with the named time zone that the restore sets after the servers start.
     tiphys.dev/restored-by: An annotation with the run that finished restoring that physical backup.
-    tiphys.dev/recovery-channel-removed: >-
-      A pod annotation that makes the operator retry a server which it refused during a point-in-time recovery.
     tiphys.dev/certificate: A pod annotation with the pod's UID and the fingerprint of its [verified certificate](tls.md).
     tiphys.dev/rejoin-failed: A pod annotation for a server that `repair-cluster` could not rejoin.
     tiphys.dev/comparison-progress: An annotation with the progress of `compare-members`, from which a retry continues.
@@ -351,7 +350,8 @@
     tiphys.dev/idle: The label of `schedule-binlogs` while no cluster needs it.
     tiphys.dev/undelivered: The label of a ConfigMap that holds a [dead letter](webhook.md#delivery-and-dead-letters).
     tiphys.dev/probe: The label with which the hourly check sends its test event.
-    tiphys.dev/check: The label of the pod that `install` and `doctor` start to check the step image.
+    tiphys.dev/check: The label of the pods and test runs that check an installation.
+    tiphys.dev/activated: An annotation whose change makes Argo read a CronWorkflow again.
     tiphys.dev/token-scopes: An annotation of `tiphys-settings` with the scopes that have their own token.
     secrets.tiphys.dev/NAME: An annotation of `tiphys-settings`, with which the chart records a renamed Secret.
 

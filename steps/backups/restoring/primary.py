@@ -115,7 +115,7 @@ def wait_for_primary(cluster: ClusterHandle, seconds: float = PRIMARY_SECONDS) -
         if topology.is_multi_primary:
             raise multi_primary_refusal(cluster.name)
         require_writable(topology, cluster.credentials)
-        release_servers(cluster.kube, topology, cluster.credentials)
+        release_servers(cluster, topology)
         primary = topology.primary
         # Use the primary's own view, because other members still list a failed primary for a few seconds.
         own = topology.views.get(primary.pod) if primary is not None else None

@@ -1,62 +1,56 @@
-"""Helps servers rejoin their group if they restarted during a binlog replay and the operator cannot rejoin them.
+"""Brings back servers that restarted during a binlog replay, and that the operator cannot rejoin.
 
 The replay's replication channel survives a restart. While a server has this channel, even if it is stopped, MySQL Shell
-refuses to rejoin the server or to reboot the group from it (``validate_async_channels``). Oracle's operator does not
-try again until the pod changes (``on_pod_event`` in 9.1.0-2.2.2). This module therefore removes the channel, and then
-annotates the pod to make the operator retry.
+refuses to rejoin the server or to reboot the group from it (``validate_async_channels``).
 """
 
 from dataclasses import replace
-from datetime import UTC, datetime
 
 from steps.backups.loading.rows import Target
 from steps.backups.loading.temporary_settings import describe_undo, put_back
-from steps.clients.kube.api import Object
-from steps.clients.kube.metadata import Meta
-from steps.clients.kube.pods import name_of
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
-from steps.cluster.model.client import Kube
+from steps.clients.mysql.connection import SERVER_PORT, session
 from steps.cluster.model.handle import ClusterHandle
+from steps.cluster.operations.repair.forgotten import start_forgotten
 from steps.cluster.state.move_channel import CHANNEL as MOVE_CHANNEL
 from steps.cluster.state.restores.recovery import CHANNEL, has_channel, read_recovery, remove_channel
 from steps.cluster.state.topology import Topology, read_topology, server_addresses
-from steps.core.errors import StepError, Temporary
+from steps.core.errors import Temporary
 from steps.core.log import log
 from steps.core.polling import poll
 
-ANNOTATION = "tiphys.dev/recovery-channel-removed"
-PENDING = "pending"
-"""Value of the pod's `ANNOTATION` while the recovery's replication channel is being removed from its server.
-
-If the step is killed during the removal, the next run finds this value and knows that it must still notify the
-operator.
-"""
 RESTART_SECONDS = 300.0
 """How long to wait for an unreachable server. Kubernetes delays a container restart by at most five minutes."""
 
+REJOIN_SECONDS = 90.0
+"""How long to wait until a server can rejoin. The group must first expel its earlier process, and elect a primary."""
 
-def release_servers(kube: Kube, topology: Topology, credentials: Credentials) -> None:
-    """Remove the channel of a recovery or a move from each reachable server that is outside the group.
 
-    The operator is then notified, so that it tries again to rejoin the server.
-    """
-    outside = {pod for pod, view in topology.views.items() if not view.group}
-    for pod in kube.servers(topology.cluster) if outside else ():
-        if name_of(pod) in outside:
-            try:
-                _release(kube, pod, credentials)
-            except Temporary as error:
-                log("warning-given", message=f"{name_of(pod)} may still have the recovery's channel: {error}")
+def release_servers(cluster: ClusterHandle, topology: Topology) -> bool:
+    """Remove stale channels, and bring their servers back. Return whether a server is still on its way back."""
+    if not _remove_stale_channels(cluster, topology):
+        # A step may have been killed after it had removed a channel.
+        return start_forgotten(cluster, topology, may_bootstrap=True)
+    for _ in poll(REJOIN_SECONDS, interval=1):
+        if not start_forgotten(cluster, read_topology(cluster), may_bootstrap=True, head_start=0):
+            return False
+    return True
+
+
+def release_without_waiting(cluster: ClusterHandle, topology: Topology) -> None:
+    """Like `release_servers`, for a caller that repeats it. No server can rejoin a standby while its watcher waits."""
+    _remove_stale_channels(cluster, topology)
+    start_forgotten(cluster, topology, may_bootstrap=True)
 
 
 def wait_for_servers(cluster: ClusterHandle, seconds: float = RESTART_SECONDS) -> Topology:
-    """Call `release_servers` until all servers are reachable or the timeout expires, and return the topology."""
+    """Call `release_servers` until all servers are back or the timeout expires, and return the topology."""
     for _ in (attempts := poll(seconds, interval=5)):
         topology = read_topology(cluster)
-        release_servers(cluster.kube, topology, cluster.credentials)
-        if not topology.unreachable or attempts.expired:
+        is_returning = release_servers(cluster, topology)
+        if not (topology.unreachable or is_returning) or attempts.expired:
             break
-        log("condition-unmet", goal=f"{cluster}: all servers answer", missing=", ".join(topology.unreachable))
+        outside = [*topology.unreachable, *(pod for pod, view in topology.views.items() if not view.group)]
+        log("condition-unmet", goal=f"{cluster}: all servers are back", missing=", ".join(outside))
     return topology
 
 
@@ -76,31 +70,28 @@ def clean_up_servers(cluster: ClusterHandle, primary: Target) -> None:
     for pod in topology.unreachable:
         log(
             "warning-given",
-            message=f"{pod} is unreachable. When it is running again, execute this SQL on it and then add "
-            f"any annotation to its pod: {describe_undo(state)}; RESET REPLICA ALL FOR CHANNEL "
-            f"'{CHANNEL}'",
+            message=f"{pod} is unreachable. When it is running again, execute this SQL on it, and then run "
+            f"check-cluster: {describe_undo(state)}; RESET REPLICA ALL FOR CHANNEL '{CHANNEL}'",
         )
 
 
-def _release(kube: Kube, pod: Object, credentials: Credentials) -> None:
-    name = name_of(pod)
-    with session(server_addresses([pod])[name], SERVER_PORT, credentials, what=name) as connection:
-        if channels := [each for each in (CHANNEL, MOVE_CHANNEL) if has_channel(connection, each)]:
-            _annotate(kube, name, PENDING)
+def _remove_stale_channels(cluster: ClusterHandle, topology: Topology) -> bool:
+    """Remove the channel of a recovery or a move from the servers outside the group. Return whether there was one."""
+    outside = [pod for pod, view in topology.views.items() if not view.group]
+    addresses = server_addresses(cluster.servers()) if outside else {}
+    had_channel = [_remove_channels(cluster, pod, addresses[pod]) for pod in outside if pod in addresses]
+    return any(had_channel)
+
+
+def _remove_channels(cluster: ClusterHandle, pod: str, address: str) -> bool:
+    try:
+        with session(address, SERVER_PORT, cluster.credentials, what=pod) as connection:
+            channels = [each for each in (CHANNEL, MOVE_CHANNEL) if has_channel(connection, each)]
             for channel in channels:
                 remove_channel(connection, channel)
-        elif Meta(pod).annotations.get(ANNOTATION) != PENDING:
-            return
-    log("recovery-channel-removed", pod=name)
-    _annotate(kube, name, datetime.now(UTC).isoformat())
-
-
-def _annotate(kube: Kube, pod: str, value: str) -> None:
-    try:
-        kube.annotate("pods", pod, {ANNOTATION: value})
-    except Temporary:
-        raise
-    except StepError as error:
-        command = f"kubectl annotate pod {pod} -n {kube.namespace} --overwrite {ANNOTATION}={value}"
-        if value != PENDING:
-            log("warning-given", message=f"{error} If {pod} does not return to its group, run: {command}")
+    except Temporary as error:
+        log("warning-given", message=f"{pod} may still have the recovery's channel: {error}")
+        return False
+    if channels:
+        log("recovery-channel-removed", pod=pod)
+    return bool(channels)

@@ -144,17 +144,17 @@ def control_primary(cluster: ClusterHandle, *, is_follower: bool = False) -> Ite
 
 @contextmanager
 def admitting_operator(
-    cluster: ClusterHandle, also: Callable[[Topology, Credentials], None] | None = None
+    cluster: ClusterHandle, also: Callable[[ClusterHandle, Topology], None] | None = None
 ) -> Iterator[None]:
     """Call `Primary.admit_operator` on each new primary during the block. `also` gets each topology that is read."""
 
     def watch(has_ended: threading.Event) -> None:
         while not has_ended.wait(WATCH_SECONDS):
             with suppress(StepError):  # This is repeated, and check-cluster reports a primary that stays closed.
-                credentials = find_login(cluster.kube, cluster.read()).credentials
-                topology = read_topology(cluster.with_credentials(credentials))
+                logged_in = cluster.with_credentials(find_login(cluster.kube, cluster.read()).credentials)
+                topology = read_topology(logged_in)
                 if also:
-                    also(topology, credentials)
+                    also(logged_in, topology)
                 if topology.primary and not any(view.writable for view in topology.views.values()):
                     with open_primary(cluster) as primary:
                         primary.admit_operator()

@@ -13,6 +13,7 @@ from steps.cluster.state.cluster_set import ClusterSet, cluster_set_of
 from steps.cluster.state.member_progress import READ_INTERVAL_SECONDS, read_progress
 from steps.cluster.state.operator.accounts import operator_login
 from steps.cluster.state.operator.pending_work import PendingWork, read_pending_work
+from steps.cluster.state.operator.sidecar import setup_failures
 from steps.cluster.state.topology import DifferentRows, Topology, majority_topology, read_views, server_addresses
 from steps.core.errors import BadParameters, Temporary, TimedOut
 from steps.core.log import log
@@ -65,10 +66,7 @@ def is_being_created(cluster: Cluster) -> bool:
 
 
 def crash_loop(pods: list[Object]) -> str:
-    """Describe the first server pod of a new cluster in which mysqld keeps failing, or return an empty string.
-
-    The sidecar is ignored, because it exits whenever its clone is interrupted.
-    """
+    """Describe the first server pod of a new cluster in which mysqld keeps failing, or return an empty string."""
     for pod in pods:
         status = pod.get("status") or {}
         for container in [*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())]:
@@ -207,7 +205,7 @@ def wait_until(
     Raises:
         ClusterRejected: The operator rejected the InnoDBCluster.
         TimedOut: The deadline passed. The message names the unmet condition and the pods that block it. Also
-            raised at once if a server is in a crash loop before the cluster's group was ever created.
+            raised at once if a server of a new cluster is in a crash loop, or the sidecar of a joining server is.
     """
     logged = ""
     reported: set[str] = set()
@@ -238,7 +236,7 @@ def wait_until(
             if name_of(pod) not in reported and (why := backoff_reason(pod)):
                 log("pod-stuck", pod=name_of(pod), why=why)
                 reported.add(name_of(pod))
-        if snapshot and is_being_created(snapshot.cluster) and (reason := crash_loop(snapshot.servers)):
+        if snapshot and (reason := _why_cannot_start(cluster, snapshot, joining)):
             raise TimedOut(f"{cluster} cannot start: {reason}. Goal: {what}. {advice}")
     blocking = list(snapshot.blocking_pods().values()) if snapshot else []
     stall = f", with no progress for {stall_seconds:.0f} s" if stall_seconds else ""
@@ -249,6 +247,15 @@ def wait_until(
     state = f"Current state: {missing}." if blocking else ""
     blocked = f"Also blocked by: {'; '.join(others)}." if others else ""
     raise WaitTimedOut(" ".join(filter(None, [failure, state, blocked, readings, advice])), readings)
+
+
+def _why_cannot_start(cluster: ClusterHandle, snapshot: ClusterSnapshot, joining: Collection[str]) -> str:
+    is_new = is_being_created(snapshot.cluster)
+    if is_new and (crash := crash_loop(snapshot.servers)):
+        return crash
+    failures = setup_failures(cluster.kube, [pod for pod in snapshot.servers if is_new or name_of(pod) in joining])
+    # A run that waits for a server on an old volume ends the failure of that kind.
+    return next((str(each) for each in failures if not each.is_read_only), "")
 
 
 def _observe(wait: ProgressWait, cluster: ClusterHandle, snapshot: ClusterSnapshot, joining: Collection[str]) -> None:

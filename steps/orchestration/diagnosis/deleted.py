@@ -18,6 +18,7 @@ from steps.cluster.model.operator.data_volumes import is_claim_of
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.creation.initial_data import removal_advice, will_load_initial_data
 from steps.cluster.operations.creation.old_volumes import earlier_claims
+from steps.cluster.state.operator.sidecar import setup_failures
 from steps.core.advice import Advice, Risk, manual
 from steps.core.submission import submit
 from steps.core.text import sentence
@@ -91,9 +92,13 @@ def unfinished_deletion(cluster: Cluster, servers: Sequence[Object]) -> list[Fin
 
 
 def recreated_cluster(kube: Kube, cluster: Cluster) -> list[Finding]:
-    """Report a new InnoDBCluster that the operator cannot set up, because its volumes have earlier accounts."""
+    """Report a new InnoDBCluster whose servers the operator cannot set up, because they have earlier data."""
+    handle = ClusterHandle(kube, cluster.name)
+    read_only = [each for each in setup_failures(kube, handle.servers(), exits=1) if each.is_read_only]
+    if cluster.is_initialized and not read_only:
+        return []
     try:
-        claims = [] if cluster.is_initialized else earlier_claims(ClusterHandle(kube, cluster.name), cluster)
+        claims = earlier_claims(handle, cluster)
     except Forbidden:
         return []
     if not claims:
@@ -104,4 +109,6 @@ def recreated_cluster(kube: Kube, cluster: Cluster) -> list[Finding]:
     cure = submit("deploy-cluster", reason, cluster=cluster.name, servers=cluster.server_count, routers=routers)
     if will_load_initial_data(cluster):
         cure = removal_advice(cluster)
-    return [Finding(CHECK, CRITICAL, seen, "the operator cannot log in, so no Router starts", advice=[cure])]
+    seen = "; ".join([seen, *map(str, read_only[:1])])
+    impact = "the operator cannot set up these servers, and starts the Routers only once all have joined"
+    return [Finding(CHECK, CRITICAL, seen, impact, advice=[cure])]

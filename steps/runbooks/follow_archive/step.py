@@ -4,12 +4,11 @@ import time
 from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 
-from steps.backups.restoring.stranded_servers import release_servers
+from steps.backups.restoring.stranded_servers import release_without_waiting
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import NOT_COMPLETED, arguments_of, is_over, template_of
-from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.s3.time_limits import short_time_limits
@@ -64,7 +63,7 @@ def follow_archive(options: TargetOptions) -> FollowOutputs:
 
 def _follow_until_stopped(options: TargetOptions, keys: KeyWatch) -> FollowOutputs:
     kube = client.connect(options.namespace)
-    with short_time_limits(), admitting_operator(ClusterHandle(kube, options.cluster), _ChannelCleaner(kube)):
+    with short_time_limits(), admitting_operator(ClusterHandle(kube, options.cluster), _ChannelCleaner()):
         while not keys.reason_to_stop():
             cluster = kube.find_cluster(options.cluster)
             if cluster is None or cluster.is_being_deleted or not role_of(cluster).must_be_fenced:
@@ -75,16 +74,15 @@ def _follow_until_stopped(options: TargetOptions, keys: KeyWatch) -> FollowOutpu
 
 
 class _ChannelCleaner:
-    """Removes the channel from former primaries and from clones, because the operator would not rejoin them."""
+    """Removes the channel from former primaries and from clones, and rejoins those that the operator has refused."""
 
-    def __init__(self, kube: Kube) -> None:
-        self._kube = kube
+    def __init__(self) -> None:
         self._cleaned: set[str] = set()
 
-    def __call__(self, topology: Topology, credentials: Credentials) -> None:
-        release_servers(self._kube, topology, credentials)
+    def __call__(self, cluster: ClusterHandle, topology: Topology) -> None:
+        release_without_waiting(cluster, topology)
         for member in (each for each in topology.secondaries if each.id not in self._cleaned):
-            with member.session(credentials) as connection:
+            with member.session(cluster.credentials) as connection:
                 remove_channel(connection)
         self._cleaned = {each.id for each in topology.secondaries}
 

@@ -19,6 +19,7 @@ from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.polling import now, poll
 from steps.core.termination import stop_on_sigterm
+from steps.orchestration.auto_repair.rejoin import rejoin_if_allowed
 
 LABEL_SECONDS = 5.0
 _EVENT_SECONDS = 30.0
@@ -38,6 +39,7 @@ def guard_joins(namespace: str, cluster: str, remove: bool = False) -> GuardJoin
     """Follow each tagged transaction with an untagged one, while the cluster has the label tiphys.dev/join-guard.
 
     The step also keeps a scheduled event on every member that does the same, and drops it when the label is removed.
+    If the cluster allows automatic repairs, it rejoins a restarted server that the operator has missed.
     """
     kube, terminated = client.connect(namespace), stop_on_sigterm()
     handle = ClusterHandle(kube, cluster)
@@ -67,6 +69,8 @@ def _guard(cluster: ClusterHandle, terminated: Callable[[], str]) -> GuardJoinsO
                 continue
             is_on = may_be_on(reads, resource, JOIN_GUARD)
             problems = reconcile_guard_events(ClusterHandle(reads, cluster.name))
+            if problems:
+                rejoin_if_allowed(cluster)
             if not problems and not is_on:
                 return ended
             if not problems:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import cached_property, partial
 
-from steps.backups.restoring.stranded_servers import release_servers, wait_for_servers
+from steps.backups.restoring.stranded_servers import release_without_waiting, wait_for_servers
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.gtid import GtidSet
@@ -117,7 +117,7 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
 
     @contextmanager
     def observe(self) -> Iterator[None]:
-        with fail_on_sigterm(), admitting_operator(self.handle, partial(release_servers, self.kube)):
+        with fail_on_sigterm(), admitting_operator(self.handle, release_without_waiting):
             yield
 
     def apply(self, found: Found) -> None:

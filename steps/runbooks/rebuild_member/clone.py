@@ -18,6 +18,7 @@ from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.clone_status import COMPLETED, IN_PROGRESS, read_clone_status
 from steps.cluster.state.cluster_set import read_cluster_set
 from steps.cluster.state.operator.accounts import operator_login
+from steps.cluster.state.operator.sidecar import is_configured
 from steps.cluster.state.topology import OFFLINE, Member, query_view, server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.errors import StepError
@@ -56,7 +57,7 @@ class Clone:
     def advance(self, snapshot: ClusterSnapshot) -> str:
         """Start the clone if necessary. Return a description of what is still missing, and set `is_complete`."""
         self.is_complete = False
-        pods = [each for each in snapshot.servers if name_of(each) == self.pod and recipient.is_configured(each)]
+        pods = [each for each in snapshot.servers if name_of(each) == self.pod and is_configured(each)]
         if not (address := server_addresses(pods).get(self.pod)):
             return f"{self.pod} is starting"
         donor = snapshot.topology.member_in_pod(self.donor)

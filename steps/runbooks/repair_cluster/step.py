@@ -190,7 +190,7 @@ class RepairCluster(Change[RepairOptions, RepairClusterOutputs, _Found]):
 
     def _obstacles(self, survey: Survey, repairs: RepairPlan, resources: Resources) -> list[Finding]:
         """Return the causes that a repair cannot remove, and because of which it would hang or achieve nothing."""
-        if recreated := recreated_cluster(self.kube, self.resource):
+        if not self.resource.is_initialized and (recreated := recreated_cluster(self.kube, self.resource)):
             return recreated
         if self.login.root_error and not self.login.is_operator:
             return causes.rejected_secret(self.resource, self.login)

@@ -16,6 +16,8 @@ from tests.help.e2e.prerequisites import NAMESPACE_PREFIX, connect, find_storage
 from tests.help.e2e.tunnel import Routes, tunnelling
 from tests.help.scenarios.platform_run import TIPHYS, Platform, wait_for
 from tiphys.clients.s3 import bucket_of
+from tiphys.doctor import check_controllers
+from tiphys.install import upstream
 
 WEBHOOK_PORT = 12000
 REMOVAL_SECONDS = 600
@@ -61,6 +63,20 @@ class KubernetesPlatform(Platform):
             yield name
         finally:
             self.kubectl("delete", "storageclass", name)
+
+    @contextmanager
+    def without_operator(self):
+        workload, _ = check_controllers.find_controllers(connect(self.options), upstream.MYSQL).workloads[0]
+        meta, spec = workload["metadata"], workload["spec"]
+        namespace, deployment = f"--namespace={meta['namespace']}", f"deployment/{meta['name']}"
+        selector = ",".join(f"{key}={value}" for key, value in spec["selector"]["matchLabels"].items())
+        self.kubectl("scale", namespace, deployment, "--replicas=0")
+        try:
+            self.kubectl("wait", namespace, "pods", f"--selector={selector}", "--for=delete", "--timeout=300s")
+            yield
+        finally:
+            self.kubectl("scale", namespace, deployment, f"--replicas={spec['replicas']}")
+        self.kubectl("rollout", "status", namespace, deployment, "--timeout=300s")
 
     def added_seconds(self, outage):
         return self.routes.added_seconds(outage)

@@ -20,6 +20,7 @@ class Options:
     wordpress_image: str = ""
     previous: str = ""
     may_drain: bool = True
+    may_stop_operator: bool = True
     results: Path | None = None
     lose_node: str = ""
     return_node: str = ""

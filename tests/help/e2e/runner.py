@@ -60,7 +60,7 @@ class Recorder:
         lines += ["", "| test | result | seconds |", "| --- | --- | --- |"]
         lines += [f"| {name} | {outcome} | {self.seconds[name]:.0f} |" for name, outcome in self.outcomes.items()]
         if self.figures:
-            lines += ["", "| test | event | seconds after the cut or the rotation |", "| --- | --- | --- |"]
+            lines += ["", "| test | event | seconds |", "| --- | --- | --- |"]
             lines += [f"| {name} | {event} | {seconds} |" for (name, event), seconds in self.figures.items()]
         return "\n".join(lines)
 
@@ -103,6 +103,7 @@ def checked_versions(options):
 @click.option("--wordpress-image", default="")
 @click.option("--previous", default="")
 @click.option("--drain", "may_drain", type=bool, default=False)
+@click.option("--stop-operator", "may_stop_operator", type=bool, default=False)
 @click.option("--lose-node", default="")
 @click.option("--return-node", default="")
 @click.option("--events", "has_events", type=bool, default=True)

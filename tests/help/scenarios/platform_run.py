@@ -32,6 +32,7 @@ from tiphys.cli import cli
 from tiphys.clients.user import Address, UserClient
 from tiphys.local.innodbcluster.names import ANNOTATION_OPERATOR
 from tiphys.local.mysql.packages import find
+from tiphys.local.platform.record import Record
 from tiphys.local.process.settings import NAMESPACE, PLATFORM_VARIABLE
 
 TIPHYS = str(Path(sys.executable).parent / "tiphys")
@@ -140,6 +141,18 @@ class Platform:
 
     def other_storage_class(self) -> AbstractContextManager[str]:
         return nullcontext("other")  # The local platform provisions a volume for any class.
+
+    @contextmanager
+    def without_operator(self) -> Iterator[None]:
+        """Keep the operator from acting during the block, and then start a new process of it."""
+        pid = Record.load(self.home).parts["operator"].pid
+        assert pid > 1
+        os.kill(pid, signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            os.kill(pid, signal.SIGKILL)
+        wait_for(lambda: Record.load(self.home).parts["operator"].pid not in (0, pid), "a new operator")
 
     def _start(self, command: list[str], parameters: dict[str, object]) -> str:
         options = [word for key, value in parameters.items() for word in ("-p", f"{key.replace('_', '-')}={value}")]

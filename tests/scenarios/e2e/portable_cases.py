@@ -75,6 +75,12 @@ def quorum_loss(runs):
         runs.run("failover-drill", {"fault": "quorum-loss", "allow-outage": "true", **QUICK_DRILL})
 
 
+def full_outage(runs):
+    members = busy_cases.all_members(runs.subject)
+    with runs.beside_application(members, members, pool_timeout=ANSWER_SECONDS):
+        runs.run("failover-drill", {"fault": "full-outage", "allow-outage": "true", **QUICK_DRILL})
+
+
 def move_in(runs):
     subject = runs.subject
     new = subject.sibling(runs.cleanup)
@@ -109,8 +115,11 @@ def source_pod(runs):
 
 
 CASES = {
+    "failover-drill:full-outage": full_outage,
     "failover-drill:partition": partition,
     "failover-drill:quorum-loss": quorum_loss,
+    "failover-drill:restart-container": busy_cases.drill("restart-container", busy_cases.primary),
+    "failover-drill:router-kill": busy_cases.drill("router-kill"),
     # The application's DDL waits for locks so often that most game days would be refused.
     "game-day": busy_cases.usual(
         "game-day", {"drills": "switchover:max-write-downtime-seconds=300;accept=running-ddl"}

@@ -11,6 +11,7 @@ from steps.core.polling import poll
 from tests.help.application.clients import Application, Habit
 from tests.help.application.schema import SCHEMA, install_statements
 from tests.help.scenarios.busy_cluster import assert_event_runs, assert_no_write_is_lost, wait_for_writes
+from tests.help.scenarios.operator_states import assert_state_as_recorded
 from tests.help.scenarios.platform_run import wait_for
 from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS
 from tests.scenarios.e2e.deployed_cluster import DeployedCluster
@@ -75,14 +76,16 @@ def test_cluster_that_a_sync_has_created_again(runs):
     subject, platform = runs.subject, runs.platform
     application, before = delete_beside_application(subject)
     manifest = {key: before[key] for key in ("apiVersion", "kind", "spec")}
+    donor = {"donorUrl": "root@127.0.0.1:1", "secretKeyRef": {"name": before.root_secret}}
+    manifest["spec"] = {**manifest["spec"], "initDB": {"clone": donor}}
     subject.kube.create("innodbclusters", {**manifest, "metadata": {"name": subject.name}})
-    wait_for(lambda: len(subject.everywhere("SELECT 1")) == 3, "the servers to start", RUN_SECONDS)
+    assert_state_as_recorded(subject.kube, subject.name, "created-again")
 
-    donor = {"donorUrl": "root@donor.invalid:3306", "secretKeyRef": {"name": before.root_secret}}
-    subject.kube.patch_cluster(subject.name, {"spec": {"initDB": {"clone": donor}}})
+    checked = platform.run("check-cluster", cluster=subject.name)
+    assert "keeps exiting with MySQL error 1290" in " ".join(platform.logs(checked).split())
     refused = platform.run("deploy-cluster", cluster=subject.name)
     assert refused.phase == "Failed", platform.logs(refused)
-    assert refused.next[0] == platform.run("check-cluster", cluster=subject.name).next[0]
+    assert refused.next[0] == checked.next[0]
     platform.follow_by_hand(refused.next[0])
     assert "initDB" not in subject.kube.cluster(subject.name).spec
 

@@ -27,6 +27,7 @@ from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import new_password, pod_name
 from steps.cluster.state.clone_status import COMPLETED, IN_PROGRESS, read_clone_status
 from steps.cluster.state.operator.accounts import internal_accounts, names_in_secrets, operator_login
+from steps.cluster.state.operator.sidecar import is_configured
 from steps.cluster.state.topology import server_addresses
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -84,7 +85,7 @@ class OtherServers:
     def _advance(self, cluster: Cluster, name: str, pod: Object | None, donor: Donor, root: Credentials) -> str:
         # Until the first server clones from this donor, it may already have the data, and the operator may be at work.
         may_start = bool(self._deadline) and not self._data.released.is_set()
-        address = pod and recipient.is_configured(pod) and server_addresses([pod]).get(name)
+        address = pod and is_configured(pod) and server_addresses([pod]).get(name)
         if not address:
             if name in self._clones or may_start:
                 return "has not started"

@@ -11,12 +11,10 @@ from steps.backups.dump_format.manifest import Manifest
 from steps.backups.loading.disabled_events import alter_event, read_events
 from steps.backups.loading.rows import Target
 from steps.backups.loading.temporary_settings import on_members
-from steps.clients.kube.api import Object
-from steps.clients.kube.pods import has_condition
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.error_numbers import LOGIN_DENIED, cause_number
 from steps.cluster.model.operator.channels import SHELL_CHANNELS
-from steps.cluster.model.operator.names import CONFIGURED_CONDITION, METADATA
+from steps.cluster.model.operator.names import METADATA
 from steps.cluster.state.clone_status import COMPLETED, FAILED, IN_PROGRESS, read_clone_status
 from steps.cluster.state.cluster_set import query_metadata, read_cluster_set
 from steps.cluster.state.operator.accounts import (
@@ -41,11 +39,6 @@ class CloneFailed(StepError):
     def __init__(self, message: str, number: int) -> None:
         super().__init__(message)
         self.number = number
-
-
-def is_configured(pod: Object) -> bool:
-    """Return whether the operator's sidecar has finished setting up a pod's server."""
-    return has_condition(pod, CONFIGURED_CONDITION)
 
 
 def hold_back(connection: Connection) -> None:

@@ -49,6 +49,7 @@ from steps.cluster.model.spec.quota import fit_quota
 from steps.cluster.operations.creation.old_volumes import MOST_SERVERS, leftover_claims
 from steps.cluster.operations.creation.startup import StartupWatch, explaining_startup
 from steps.cluster.state.operator.accounts import operator_login, revoke_foreign_access
+from steps.cluster.state.operator.sidecar import is_configured
 from steps.cluster.state.topology import server_addresses
 from steps.cluster.state.waiting import crash_loop, is_rejected
 from steps.core.errors import Refused, StepError, Temporary, TimedOut
@@ -349,7 +350,7 @@ def _advance(
         if not recipient.watch_clone(connection, f"{donor.host}:{donor.port}", on_failure):
             return waiting or "the clone has not finished"
         recipient.remove_channels(connection)
-        if recipient.is_configured(first):
+        if is_configured(first):
             operator = operator_login(cluster, root)
             if not recipient.accepts(address, operator):
                 recipient.admit_operator(connection, operator)

@@ -26,7 +26,7 @@ LABEL, ANNOTATION = "label", "annotation"
 
 _STATE = re.compile(
     r"drill|rollback|topology|move|seen-primary|removed-\d+|update-strategy|created-(by|with)|like|scratch"
-    r"|restore(-servers|-time-zone|d-by|d-passwords)?|succeeds|physical-backup|recovery-channel-removed|requested-at"
+    r"|restore(-servers|-time-zone|d-by|d-passwords)?|succeeds|physical-backup|requested-at"
     r"|enabled-events|run-history|local-dump|different-rows|bootstrap|rebooted-at|workflow|cluster|part|given"
     r"|comparison-progress|site-role|standby-status|unconfigured-\d+|rejoin-failed|past-runs|verified-stages"
     r"|temporary|expires|masked|removed-logins|production-rows"

@@ -34,6 +34,10 @@ _STATE = (
     "SELECT REPLACE(@@GLOBAL.gtid_executed, '\\n', ''), (SELECT COUNT(*) FROM"
     " performance_schema.replication_group_members WHERE member_id = @@server_uuid AND member_state <> 'OFFLINE')"
 )
+_SETUP_STATE = (
+    "SELECT @@super_read_only, @@GLOBAL.gtid_executed <> '', COUNT(*) FROM information_schema.tables"
+    f" WHERE table_schema = '{METADATA}' AND table_name = 'schema_version'"
+)
 _ERRORS = " UNION ALL ".join(
     f"SELECT last_error_message FROM performance_schema.{table}"
     f" WHERE channel_name = '{CHANNEL}' AND last_error_number <> 0"
@@ -119,6 +123,22 @@ class OldServer:
         """Set an account's password to the one in `credentials`."""
         statement = f"ALTER USER {literal(credentials.user)}@'%' IDENTIFIED BY {literal(credentials.password)}"
         self._change(statement, secrets=[credentials.password, literal(credentials.password)])
+
+    def blocks_sidecar(self) -> bool:
+        """Return whether the server is read-only and has no metadata, as the deletion of a cluster leaves it."""
+        ((read_only, has_data, has_metadata),) = self.run(_SETUP_STATE)
+        return read_only == "1" and has_data == "1" and has_metadata == "0"
+
+    def skip_sidecar_setup(self, operator: Credentials) -> None:
+        """Create the view from which the sidecar concludes that the server needs no setup.
+
+        The operator must not find that view, so it loses its account until `let_operator_in`.
+        """
+        self._change(
+            f"DROP USER IF EXISTS {literal(operator.user)}@'%'",
+            f"CREATE SCHEMA IF NOT EXISTS {METADATA}",
+            f"CREATE VIEW {METADATA}.schema_version (major, minor, patch) AS SELECT 1, 0, 0",
+        )
 
     def let_operator_in(self, operator: Credentials, *, starts_group: bool) -> None:
         """Prepare the server so that the operator can add it to a new cluster.

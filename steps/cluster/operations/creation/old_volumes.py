@@ -1,9 +1,12 @@
 """Deployment of a cluster on the volumes of an earlier cluster with the same name, without losing transactions.
 
-Oracle's operator cannot do this alone, for three reasons (9.1.0-2.2.2, cluster_controller.py). First, it generates a
-new password for each InnoDBCluster and sets it only on empty volumes, so servers with old data reject its login (error
-1045). Second, it rejects the metadata of the earlier cluster. Third, it bootstraps the group on pod 0 and overwrites
-the other servers with a clone of pod 0, even if they have newer data.
+Oracle's operator cannot do this alone, for these reasons:
+
+- Since 9.6, a deletion drops the cluster metadata and leaves the servers read-only. The sidecar takes such a server for
+  a new one, and exits at its first write.
+- Before 9.6, or if the group was down at its deletion, the metadata remains, and the operator rejects it.
+- The operator generates a new account for each InnoDBCluster, which a server with old data lacks (error 1045).
+- It bootstraps the group on pod 0, and overwrites the other servers with a clone, even if they have newer data.
 """
 
 from collections.abc import Mapping, Sequence
@@ -22,7 +25,9 @@ from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import claim_name, pod_name
 from steps.cluster.operations.creation.initial_data import refuse_initial_data
 from steps.cluster.operations.creation.old_server import USER, OldServer
+from steps.cluster.operations.creation.wake_operator import wake_operator
 from steps.cluster.state.operator.accounts import operator_login
+from steps.cluster.state.operator.sidecar import is_configured
 from steps.cluster.state.topology import server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.advice import Advice, Risk, manual
@@ -222,7 +227,6 @@ class OldVolumes:
             members = set()  # This may be the earlier cluster's group, in which the operator has no account.
         if all(pod in members for pod in self.pods):
             return ""
-        # A prepared server has no metadata. If it then restarts, the operator's sidecar takes it for new, and fails.
         terminating = {name_of(pod) for pod in snapshot.servers if is_terminating(pod)}
         if ending := sorted(terminating.intersection(self.pods) - members):
             return f"waiting for the earlier pod of {', '.join(ending)} to end"
@@ -237,8 +241,13 @@ class OldVolumes:
             pod: OldServer(self.cluster.kube, pod, addresses.get(pod, "")) for pod in {first, *waiting, *members}
         }
         logins = {pod: servers[pod].accepts_login(operator) for pod in waiting}
+        configured = {name_of(pod) for pod in snapshot.servers if is_configured(pod)}
+        unconfigured = [pod for pod, accepted in logins.items() if accepted is not None and pod not in configured]
+        self._skip_setup([servers[pod] for pod in unconfigured], operator)
         if unanswered := [pod for pod, accepted in logins.items() if accepted is None]:
             return f"waiting for a response from {', '.join(unanswered)} (data of an earlier cluster)"
+        if unconfigured:
+            return f"waiting for the sidecar of {', '.join(unconfigured)}, whose next start can take five minutes"
         if all(logins.values()):
             return ""
         survey = _OldVolumes.read(servers, logins)
@@ -248,7 +257,13 @@ class OldVolumes:
             return pending
         refuse_initial_data(self.cluster.read())  # A sync may have added the field since the plan.
         self._admit_operator(survey, first, operator)
-        return "waiting for the operator's next attempt, which can take five minutes"
+        return "waiting for the operator to add the servers"
+
+    def _skip_setup(self, servers: Sequence[OldServer], operator: Credentials) -> None:
+        for server in filter(OldServer.blocks_sidecar, servers):
+            refuse_initial_data(self.cluster.read())  # The sidecar could get through while the server is writable.
+            server.skip_sidecar_setup(operator)
+            log("volume-adopted", pod=server.pod, what="data without cluster metadata")
 
     def _preserve_transactions(self, survey: _OldVolumes, first: str) -> str:
         """Return an empty string once the operator can overwrite the other servers without losing a transaction."""
@@ -271,6 +286,7 @@ class OldVolumes:
             if server.accepts_login(self.root) is False:  # The new cluster's Secret has another password.
                 server.set_password(self.root)
             server.let_operator_in(operator, starts_group=pod == first and not survey.group)
+            wake_operator(self.cluster.kube, pod)
             self.adopted.append(pod)
             log("volume-adopted", pod=pod, what="data of an earlier cluster")
 

@@ -18,6 +18,7 @@ from steps.cluster.model.operator.data_volumes import claim_ordinal, is_claim_of
 from steps.cluster.model.operator.foreign_workloads import deletion_hazard, foreign_workloads
 from steps.cluster.model.operator.names import router_deployment
 from steps.cluster.model.resource import Cluster
+from steps.cluster.state.operator.sidecar import setup_failures
 from steps.cluster.state.waiting import crash_loop
 from steps.core.advice import Advice
 from steps.core.documents import lookup
@@ -42,7 +43,7 @@ class StartupProblem:
     """A reason why pods do not start.
 
     Attributes:
-        kind: name, volume, admission, scheduling, image, memory or crash.
+        kind: name, volume, admission, scheduling, image, memory, crash or sidecar.
         may_pass: Whether it can end without help, as when an autoscaler adds a node.
     """
 
@@ -73,6 +74,7 @@ def read_obstacles(kube: Kube, cluster: Cluster) -> list[StartupProblem]:
     # A running cluster's pods have their own diagnosis, with cures that keep the cluster.
     if not found and not cluster.is_initialized:
         found += [obstacle for pod in servers for obstacle in _pod_obstacles(pod)]
+    found = found or list(_failing_sidecars(kube, servers))
     first_of_kind: dict[str, StartupProblem] = {}
     for obstacle in found:
         first_of_kind.setdefault(obstacle.kind, obstacle)
@@ -163,6 +165,13 @@ def _pod_obstacles(pod: Object) -> Iterator[StartupProblem]:
             yield StartupProblem("image", f"the image {container.get('image')} cannot be pulled", cure, may_pass=True)
     if crash := crash_loop([pod]):
         yield StartupProblem("crash", crash, "Correct what that log names, such as a value in mycnf.")
+
+
+def _failing_sidecars(kube: Kube, servers: Sequence[Object]) -> Iterator[StartupProblem]:
+    """A physical restore outlasts such failures, because its donor is away while the step is restarted."""
+    for failure in setup_failures(kube, servers):
+        if not failure.is_read_only:  # The diagnosis of old volumes has the cure for that.
+            yield StartupProblem("sidecar", str(failure), "Correct what that log names.", may_pass=True)
 
 
 def correction_advice(kube: Kube, cluster: Cluster, obstacles: Sequence[StartupProblem]) -> list[Advice]:
@@ -257,6 +266,6 @@ def explaining_startup(kube: Kube, name: str) -> Iterator[None]:
             cluster = kube.cluster(name)
             obstacles = read_obstacles(kube, cluster)
             # The waits have their own message for a crash loop.
-            error.add_sequels(*(str(each) for each in obstacles if each.kind != "crash"))
+            error.add_sequels(*(str(each) for each in obstacles if each.kind not in ("crash", "sidecar")))
             error.advice += correction_advice(kube, cluster, obstacles)
         raise

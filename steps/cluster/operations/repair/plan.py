@@ -8,11 +8,10 @@ from steps.clients.mysql.gtid import GtidSet, describe_gtids, uuids_of, with_uui
 from steps.cluster.operations.repair import fence
 from steps.cluster.operations.repair.errant import find_errant
 from steps.cluster.operations.repair.state import FORCING, Survey
+from steps.cluster.state.facts.outage import OPERATOR_SECONDS
 from steps.cluster.state.topology import OFFLINE, ONLINE
 from steps.core.text import join_names
 
-OPERATOR_SECONDS = 120
-"""Time after a server's start in which the operator may restart the group. It acts only on pod events."""
 RELEASE_SECONDS = 20
 """Time for the operator to release a pod after the group is back. It then also removes the metadata entry."""
 REGISTER_SECONDS, REGISTER_PRIMARY_SECONDS = 75, 10

@@ -15,7 +15,15 @@ from datetime import UTC, datetime, timedelta
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.lost_nodes import is_on_lost_node
-from steps.clients.kube.pods import abandoning_finalizers, conditions, has_condition, is_ready, is_terminating, name_of
+from steps.clients.kube.pods import (
+    abandoning_finalizers,
+    conditions,
+    has_condition,
+    is_ready,
+    is_terminating,
+    last_change,
+    name_of,
+)
 from steps.clients.mysql.connection import Credentials, query
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER
@@ -29,6 +37,9 @@ from steps.core.timestamps import parse_time
 
 STARTUP = timedelta(seconds=60)
 """A container that exits with an error within this time has failed to start."""
+
+OPERATOR_SECONDS = 120
+"""Time after a server's start in which the operator may restart the group. It acts only on pod events."""
 
 OVERDUE_MINUTES = 5
 """Time after which waiting is no longer advised. The operator normally restores a group within two minutes."""
@@ -124,7 +135,7 @@ def explain_outage(
 
     survivors = sorted(pod for pod, view in topology.views.items() if view.group)
     if not survivors:
-        return Outage((*absent, *_data_obstacles(executed)))
+        return Outage((*absent, *_data_obstacles(executed)) or _missed_restart(topology, servers, now))
     is_one_returning = bool(set(expected) - {*survivors, *stopped})
     if not absent or (is_one_returning and not cut_off):
         return Outage()
@@ -188,6 +199,16 @@ def _start_failure(pod: str, container: Object, cause: str) -> str:
         cause if cause and name == SERVER_CONTAINER else f"its container {name} exits with code {ended['exitCode']}"
     )
     return f"{reason} (see kubectl logs {pod} -c {name} --previous)"
+
+
+def _missed_restart(topology: Topology, servers: Sequence[Object], now: datetime) -> tuple[str, ...]:
+    """The operator misses the restart of servers that have started together with it, as after a power cut."""
+    starts = [last_change(pod, SERVER_CONTAINER) for pod in servers]
+    has_acted = any(view.has_started for view in topology.views.values())
+    is_overdue = all(start and now - start > timedelta(seconds=OPERATOR_SECONDS) for start in starts)
+    if has_acted or not is_overdue or len(topology.views) < topology.expected:
+        return ()
+    return ("it has not reacted to the restart of the servers",)
 
 
 def _data_obstacles(executed: Mapping[str, GtidSet]) -> list[str]:

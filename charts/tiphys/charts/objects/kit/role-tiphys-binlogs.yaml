@@ -43,3 +43,9 @@ rules:
       - configmaps
     verbs:
       - patch
+  - apiGroups:
+      - argoproj.io
+    resources:
+      - workflows
+    verbs:
+      - list

@@ -13,15 +13,3 @@ rules:
       - innodbclusters
     verbs:
       - patch
-  - apiGroups:
-      - ''
-    resources:
-      - pods
-    verbs:
-      - patch
-  - apiGroups:
-      - argoproj.io
-    resources:
-      - workflows
-    verbs:
-      - list

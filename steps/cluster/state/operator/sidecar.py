@@ -1,0 +1,81 @@
+"""The setup of a server by the operator's sidecar, and why it fails.
+
+The sidecar sets up a server that has no cluster metadata, and then gives its pod the condition `configured`. It exits
+at the first error (`bootstrap` in sidecar_main.py, 26.10.0-2.3.2).
+"""
+
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Forbidden
+from steps.clients.kube.pods import has_condition, is_terminating, name_of
+from steps.clients.mysql.error_numbers import LOGIN_DENIED
+from steps.cluster.model.client import Kube
+from steps.cluster.model.operator.names import CONFIGURED_CONDITION
+from steps.cluster.model.operator.server_container import crash_count, server_status
+from steps.cluster.model.operator.version import SIDECAR
+from steps.core.errors import StepError
+
+CRASH_LOOP_EXITS = 3
+"""Exits after which a setup counts as failing. A clone through `spec.initDB` can cause one."""
+
+READ_ONLY = 1290
+_CAUSES = {
+    READ_ONLY: "the server is read-only and has no cluster metadata",
+    LOGIN_DENIED: "a server denies its login",
+    2003: "it cannot connect to the source in spec.initDB",
+    2005: "the host in spec.initDB is unknown",
+}
+"""Findings are sent to chat, so they have these texts instead of a line of the log."""
+
+_ERROR_NUMBER = re.compile(r"MySQL Error \((\d+)\)")
+_LOG_LINES = 30
+
+
+@dataclass(frozen=True)
+class SetupFailure:
+    """A sidecar that keeps exiting. `error_number` is that of MySQL's last error in its log, or 0."""
+
+    pod: str
+    namespace: str
+    error_number: int
+
+    @property
+    def is_read_only(self) -> bool:
+        """Whether the server is as the deletion of a cluster leaves it."""
+        return self.error_number == READ_ONLY
+
+    def __str__(self) -> str:
+        cause = f", because {_CAUSES[self.error_number]}" if self.error_number in _CAUSES else ""
+        error = f" with MySQL error {self.error_number}" if self.error_number else ""
+        command = f"kubectl logs {self.pod} -c {SIDECAR} --previous -n {self.namespace}"
+        return f"the sidecar of {self.pod} keeps exiting{error}{cause} (see {command})"
+
+
+def is_configured(pod: Object) -> bool:
+    return has_condition(pod, CONFIGURED_CONDITION)
+
+
+def setup_failures(kube: Kube, pods: Iterable[Object], exits: int = CRASH_LOOP_EXITS) -> list[SetupFailure]:
+    """Return the sidecars that have failed `exits` times, and are waiting for their next start."""
+    failing = [pod for pod in pods if _is_backing_off(pod) and crash_count(pod, SIDECAR) >= exits]
+    numbers = {name_of(pod): _logged_error(kube, pod) for pod in failing}
+    return [SetupFailure(pod, kube.namespace, number) for pod, number in numbers.items() if number is not None]
+
+
+def _is_backing_off(pod: Object) -> bool:
+    is_running = "running" in (server_status(pod, SIDECAR).get("state") or {})
+    return not (is_running or is_configured(pod) or is_terminating(pod))
+
+
+def _logged_error(kube: Kube, pod: Object) -> int | None:
+    """Return None if the log cannot be read at the moment."""
+    try:
+        text = kube.log(name_of(pod), SIDECAR, lines=_LOG_LINES)  # Until the next start, this is the failed run's log.
+    except Forbidden:
+        return 0
+    except StepError:
+        return None
+    return int(numbers[-1]) if (numbers := _ERROR_NUMBER.findall(text)) else 0
