@@ -123,11 +123,6 @@ class View:
         return counted if any(member.id == self.own_id for member in counted) else ()
 
     @property
-    def has_started(self) -> bool:
-        """Whether anyone has started Group Replication since mysqld started. Until then, no member has a UUID."""
-        return any(member.id for member in self.members)
-
-    @property
     def is_own_primary(self) -> bool:
         """Whether the reporting server considers itself a primary. The majority may disagree."""
         return any(member.id == self.own_id and member.is_primary for member in self.group)

@@ -1,6 +1,8 @@
 """Compares a cluster's state with the state in which Oracle's operator 26.10 was seen to leave it."""
 
 import json
+import os
+import statistics
 
 from steps.clients.kube.pods import is_ready, name_of
 from steps.cluster.model.operator.names import METADATA
@@ -12,6 +14,9 @@ from tests.help import PROJECT
 
 RECORDINGS = PROJECT / "tests/data/operator-states"
 SETTLE_SECONDS = 240
+RECORD = "TIPHYS_RECORD_OPERATOR"
+"""Environment variable that replaces the recordings if it is 1. Set it only for `make e2e`."""
+RECORD_SECONDS = 60
 SERVER = {
     "has metadata": f"SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name = '{METADATA}'",
     "super_read_only": "SELECT @@super_read_only",
@@ -51,8 +56,17 @@ def _read_server(kube, pod):
     }
 
 
+def _settled_state(kube, cluster):
+    """Return the most frequent state of a minute. A failing sidecar shows no error while it runs."""
+    states = [json.dumps(read_state(kube, cluster), indent=2) for _ in poll(RECORD_SECONDS, interval=5)]
+    return statistics.mode(states) + "\n"
+
+
 def assert_state_as_recorded(kube, cluster, situation):
-    recorded = json.loads((RECORDINGS / f"{situation}.json").read_text())
+    file = RECORDINGS / f"{situation}.json"
+    if os.environ.get(RECORD) == "1":
+        file.write_text(_settled_state(kube, cluster))
+    recorded = json.loads(file.read_text())
     for _ in poll(SETTLE_SECONDS, interval=2):
         if (state := read_state(kube, cluster)) == recorded:
             return

@@ -79,6 +79,7 @@ def test_cluster_that_a_sync_has_created_again(runs):
     donor = {"donorUrl": "root@127.0.0.1:1", "secretKeyRef": {"name": before.root_secret}}
     manifest["spec"] = {**manifest["spec"], "initDB": {"clone": donor}}
     subject.kube.create("innodbclusters", {**manifest, "metadata": {"name": subject.name}})
+    wait_for(lambda: len(subject.everywhere("SELECT 1")) == 3, "the servers to start", RUN_SECONDS)
     assert_state_as_recorded(subject.kube, subject.name, "created-again")
 
     checked = platform.run("check-cluster", cluster=subject.name)

@@ -8,14 +8,15 @@ takes the first count that it sees for normal, so it misses a server that has re
 from collections.abc import Collection
 
 from steps.clients.kube.metadata import Meta
+from steps.clients.mysql.connection import SERVER_PORT, session
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.unconfigured import unconfigured_servers
 from steps.cluster.operations.repair import actions
 from steps.cluster.operations.repair.plan import Action, Kind, RepairPlan, Request, make_plan
 from steps.cluster.operations.repair.state import Survey
-from steps.cluster.operations.repair.survey import Surveyor
+from steps.cluster.operations.repair.survey import Surveyor, has_started_replication
 from steps.cluster.state.operator.pending_work import CREATION_ANNOTATION
-from steps.cluster.state.topology import Topology
+from steps.cluster.state.topology import Topology, server_addresses
 from steps.core.errors import StepError
 from steps.core.log import log
 
@@ -31,12 +32,18 @@ def forgotten_servers(cluster: ClusterHandle, topology: Topology) -> list[str]:
     That excludes a server which a person has taken out of the group, and one whose rejoin has failed. New pods and new
     members are excluded too, because the operator keeps trying to add them.
     """
-    unstarted = {pod for pod, view in topology.views.items() if not view.has_started}
-    if not unstarted:
+    outside = {pod for pod, view in topology.views.items() if not view.group}
+    if not outside:
         return []
-    new_members = unconfigured_servers(cluster.read())
-    new_pods = {pod.name for pod in map(Meta, cluster.servers()) if CREATION_ANNOTATION in pod.annotations}
-    return sorted(unstarted.difference(new_members, new_pods))
+    outside.difference_update(unconfigured_servers(cluster.read()))
+    pods = [pod for pod in cluster.servers() if CREATION_ANNOTATION not in Meta(pod).annotations]
+    addresses = {pod: address for pod, address in server_addresses(pods).items() if pod in outside}
+    return sorted(pod for pod, address in addresses.items() if not _has_started(cluster, pod, address))
+
+
+def _has_started(cluster: ClusterHandle, pod: str, address: str) -> bool:
+    with session(address, SERVER_PORT, cluster.credentials, what=pod) as connection:
+        return has_started_replication(connection)
 
 
 def start_forgotten(
@@ -86,7 +93,7 @@ def _returning(survey: Survey, plan: RepairPlan, forgotten: Collection[str]) -> 
     if plan.refusals or starts_with_loss:
         return []
     outsiders = {each.pod for each in plan.outsiders}
-    unstarted = [pod for pod, status in survey.servers.items() if not status.view.has_started]
+    unstarted = [pod for pod, status in survey.servers.items() if not status.has_started]
     return [pod for pod in unstarted if pod in forgotten and pod not in outsiders]
 
 

@@ -18,6 +18,7 @@ class Status:
     Attributes:
         received: Transactions that the group delivered to the relay log. Some may not be applied yet.
         uptime: Seconds since mysqld started.
+        has_started: Whether anyone has run START GROUP_REPLICATION since then.
         group_name: Empty if Group Replication is not configured, as on a new volume.
         local_address: The server's `group_replication_local_address`.
         registered: The pod of each server UUID in this server's copy of the cluster metadata.
@@ -41,6 +42,7 @@ class Status:
     executed: GtidSet
     received: GtidSet = field(default_factory=GtidSet)
     uptime: int = 0
+    has_started: bool = True
     group_name: str = ""
     local_address: str = ""
     single_primary: bool = True

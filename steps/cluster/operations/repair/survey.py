@@ -210,6 +210,7 @@ def read_status(connection: Connection, pods: Collection[str], write: Callable[[
         executed=executed(connection),
         received=GtidSet.parse(channels.get("group_replication_applier") or ""),
         uptime=int(query(connection, _UPTIME)[0][0]),
+        has_started=has_started_replication(connection),
         group_name=variables.get("group_replication_group_name") or "",
         local_address=variables.get("group_replication_local_address") or "",
         single_primary=variables.get("group_replication_single_primary_mode") != "OFF",
@@ -229,6 +230,11 @@ def read_status(connection: Connection, pods: Collection[str], write: Callable[[
         channel_errors={name: number for name, number in errors if name in own_channels},
     )
     return _with_lockouts(status, connection, variables, write)
+
+
+def has_started_replication(connection: Connection) -> bool:
+    """Return whether START GROUP_REPLICATION has run since mysqld started, with or without success."""
+    return int(query(connection, "SHOW GLOBAL STATUS LIKE 'Com_group_replication_start'")[0][1]) > 0
 
 
 def _read_registered(connection: Connection, pods: Collection[str]) -> dict[str, str]:

@@ -204,11 +204,10 @@ def _start_failure(pod: str, container: Object, cause: str) -> str:
 def _missed_restart(topology: Topology, servers: Sequence[Object], now: datetime) -> tuple[str, ...]:
     """The operator misses the restart of servers that have started together with it, as after a power cut."""
     starts = [last_change(pod, SERVER_CONTAINER) for pod in servers]
-    has_acted = any(view.has_started for view in topology.views.values())
     is_overdue = all(start and now - start > timedelta(seconds=OPERATOR_SECONDS) for start in starts)
-    if has_acted or not is_overdue or len(topology.views) < topology.expected:
+    if not is_overdue or len(topology.views) < topology.expected:
         return ()
-    return ("it has not reacted to the restart of the servers",)
+    return ("all servers are running, and it acts only when it sees one restart",)
 
 
 def _data_obstacles(executed: Mapping[str, GtidSet]) -> list[str]:
