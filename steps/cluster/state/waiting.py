@@ -255,7 +255,7 @@ def _why_cannot_start(cluster: ClusterHandle, snapshot: ClusterSnapshot, joining
         return crash
     failures = setup_failures(cluster.kube, [pod for pod in snapshot.servers if is_new or name_of(pod) in joining])
     # A run that waits for a server on an old volume ends the failure of that kind.
-    return next((str(each) for each in failures if not each.is_read_only), "")
+    return next((str(each) for each in failures if not (each.is_read_only or each.is_retrying)), "")
 
 
 def _observe(wait: ProgressWait, cluster: ClusterHandle, snapshot: ClusterSnapshot, joining: Collection[str]) -> None:

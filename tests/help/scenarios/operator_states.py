@@ -57,7 +57,7 @@ def _read_server(kube, pod):
 
 
 def _settled_state(kube, cluster):
-    """Return the most frequent state of a minute. A failing sidecar shows no error while it runs."""
+    """Return the most frequent state of a minute."""
     states = [json.dumps(read_state(kube, cluster), indent=2) for _ in poll(RECORD_SECONDS, interval=5)]
     return statistics.mode(states) + "\n"
 

@@ -69,7 +69,7 @@ def test_advice_rejoins_a_forgotten_member(patience, runs, subject):
         follow_advice(subject)
 
 
-def test_automatic_repair_rejoins_a_forgotten_member(patience, runs, subject, record_property):
+def test_automatic_repair_rejoins_a_forgotten_member(patience, runs, subject, request):
     platform, kube = subject.platform, subject.kube
     pod = last_server_as_secondary(subject)
     kube.annotate("innodbclusters", subject.name, {RUNBOOKS: "repair-cluster"})
@@ -78,7 +78,7 @@ def test_automatic_repair_rejoins_a_forgotten_member(patience, runs, subject, re
     with runs.beside_application([pod]):
         answered_at = restart_without_operator(subject, [pod])
         wait_for(lambda: topology(platform, subject.name).is_whole, "the member to be ONLINE")
-        record_property("ONLINE after it answered", round(time.monotonic() - answered_at))
+        request.node.user_properties.append(("ONLINE after it answered", round(time.monotonic() - answered_at)))
 
 
 def test_advice_starts_the_group_after_a_power_cut(patience, runs, subject):

@@ -36,11 +36,17 @@ _LOG_LINES = 30
 
 @dataclass(frozen=True)
 class SetupFailure:
-    """A sidecar that keeps exiting. `error_number` is that of MySQL's last error in its log, or 0."""
+    """A sidecar that keeps exiting.
+
+    Attributes:
+        error_number: MySQL's last error in the log of the failed run, or 0.
+        is_retrying: Whether the sidecar is running again. A clone can succeed after hours.
+    """
 
     pod: str
     namespace: str
     error_number: int
+    is_retrying: bool
 
     @property
     def is_read_only(self) -> bool:
@@ -59,23 +65,19 @@ def is_configured(pod: Object) -> bool:
 
 
 def setup_failures(kube: Kube, pods: Iterable[Object], exits: int = CRASH_LOOP_EXITS) -> list[SetupFailure]:
-    """Return the sidecars that have failed `exits` times, and are waiting for their next start."""
-    failing = [pod for pod in pods if _is_backing_off(pod) and crash_count(pod, SIDECAR) >= exits]
-    numbers = {name_of(pod): _logged_error(kube, pod) for pod in failing}
-    return [SetupFailure(pod, kube.namespace, number) for pod, number in numbers.items() if number is not None]
+    """Return the unfinished setups that have failed `exits` times, unless their log is unavailable at the moment."""
+    unfinished = [pod for pod in pods if not (is_configured(pod) or is_terminating(pod))]
+    failures = [_read_failure(kube, pod) for pod in unfinished if crash_count(pod, SIDECAR) >= exits]
+    return list(filter(None, failures))
 
 
-def _is_backing_off(pod: Object) -> bool:
-    is_running = "running" in (server_status(pod, SIDECAR).get("state") or {})
-    return not (is_running or is_configured(pod) or is_terminating(pod))
-
-
-def _logged_error(kube: Kube, pod: Object) -> int | None:
-    """Return None if the log cannot be read at the moment."""
+def _read_failure(kube: Kube, pod: Object) -> SetupFailure | None:
+    is_retrying = "running" in (server_status(pod, SIDECAR).get("state") or {})
     try:
-        text = kube.log(name_of(pod), SIDECAR, lines=_LOG_LINES)  # Until the next start, this is the failed run's log.
+        text = kube.log(name_of(pod), SIDECAR, lines=_LOG_LINES, previous=is_retrying)
     except Forbidden:
-        return 0
+        text = ""
     except StepError:
         return None
-    return int(numbers[-1]) if (numbers := _ERROR_NUMBER.findall(text)) else 0
+    numbers = _ERROR_NUMBER.findall(text)
+    return SetupFailure(name_of(pod), kube.namespace, int(numbers[-1]) if numbers else 0, is_retrying)
