@@ -13,7 +13,7 @@ from steps.cluster.state.cluster_set import ClusterSet, cluster_set_of
 from steps.cluster.state.member_progress import READ_INTERVAL_SECONDS, read_progress
 from steps.cluster.state.operator.accounts import operator_login
 from steps.cluster.state.operator.pending_work import PendingWork, read_pending_work
-from steps.cluster.state.operator.sidecar import setup_failures
+from steps.cluster.state.operator.sidecar import SetupWatch
 from steps.cluster.state.topology import DifferentRows, Topology, majority_topology, read_views, server_addresses
 from steps.core.errors import BadParameters, Temporary, TimedOut
 from steps.core.log import log
@@ -205,13 +205,14 @@ def wait_until(
     Raises:
         ClusterRejected: The operator rejected the InnoDBCluster.
         TimedOut: The deadline passed. The message names the unmet condition and the pods that block it. Also
-            raised at once if a server of a new cluster is in a crash loop, or the sidecar of a joining server is.
+            raised early if a server of a new cluster is in a crash loop, or the sidecar of a joining server is.
     """
     logged = ""
     reported: set[str] = set()
     snapshot: ClusterSnapshot | None = None
     attempts = ProgressWait(deadline, interval, stall_seconds, cluster.renew_lease)
     measured_at = 0.0
+    setups = SetupWatch(cluster.kube)
     for elapsed in attempts:
         try:
             snapshot = read_cluster(cluster)
@@ -236,7 +237,7 @@ def wait_until(
             if name_of(pod) not in reported and (why := backoff_reason(pod)):
                 log("pod-stuck", pod=name_of(pod), why=why)
                 reported.add(name_of(pod))
-        if snapshot and (reason := _why_cannot_start(cluster, snapshot, joining)):
+        if snapshot and (reason := _why_cannot_start(snapshot, joining, setups)):
             raise TimedOut(f"{cluster} cannot start: {reason}. Goal: {what}. {advice}")
     blocking = list(snapshot.blocking_pods().values()) if snapshot else []
     stall = f", with no progress for {stall_seconds:.0f} s" if stall_seconds else ""
@@ -249,13 +250,11 @@ def wait_until(
     raise WaitTimedOut(" ".join(filter(None, [failure, state, blocked, readings, advice])), readings)
 
 
-def _why_cannot_start(cluster: ClusterHandle, snapshot: ClusterSnapshot, joining: Collection[str]) -> str:
+def _why_cannot_start(snapshot: ClusterSnapshot, joining: Collection[str], setups: SetupWatch) -> str:
     is_new = is_being_created(snapshot.cluster)
     if is_new and (crash := crash_loop(snapshot.servers)):
         return crash
-    failures = setup_failures(cluster.kube, [pod for pod in snapshot.servers if is_new or name_of(pod) in joining])
-    # A run that waits for a server on an old volume ends the failure of that kind.
-    return next((str(each) for each in failures if not (each.is_read_only or each.is_retrying)), "")
+    return str(setups.lasting_failure(pod for pod in snapshot.servers if is_new or name_of(pod) in joining) or "")
 
 
 def _observe(wait: ProgressWait, cluster: ClusterHandle, snapshot: ClusterSnapshot, joining: Collection[str]) -> None:

@@ -17,9 +17,13 @@ from steps.cluster.model.operator.names import CONFIGURED_CONDITION
 from steps.cluster.model.operator.server_container import crash_count, server_status
 from steps.cluster.model.operator.version import SIDECAR
 from steps.core.errors import StepError
+from steps.core.polling import now
 
 CRASH_LOOP_EXITS = 3
 """Exits after which a setup counts as failing. A clone through `spec.initDB` can cause one."""
+
+SETTLE_SECONDS = 20.0
+"""How long a failure must be visible. The log can be that of a new run before the pod's status shows that run."""
 
 READ_ONLY = 1290
 _CAUSES = {
@@ -58,6 +62,20 @@ class SetupFailure:
         error = f" with MySQL error {self.error_number}" if self.error_number else ""
         command = f"kubectl logs {self.pod} -c {SIDECAR} --previous -n {self.namespace}"
         return f"the sidecar of {self.pod} keeps exiting{error}{cause} (see {command})"
+
+
+class SetupWatch:
+    """Looks for failing sidecars while a step waits for servers."""
+
+    def __init__(self, kube: Kube) -> None:
+        self._kube = kube
+        self._since: dict[SetupFailure, float] = {}
+
+    def lasting_failure(self, pods: Iterable[Object]) -> SetupFailure | None:
+        """Return a failure that waiting does not end. A run that waits for a server on an old volume cures that one."""
+        failures = [each for each in setup_failures(self._kube, pods) if not (each.is_read_only or each.is_retrying)]
+        self._since = {each: self._since.get(each, now()) for each in failures}
+        return next((each for each, since in self._since.items() if now() - since >= SETTLE_SECONDS), None)
 
 
 def is_configured(pod: Object) -> bool:

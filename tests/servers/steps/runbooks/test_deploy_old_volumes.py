@@ -13,6 +13,7 @@ from steps.clients.kube.api import ExecResult
 from steps.clients.mysql.connection import query
 from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
+from steps.cluster.model.operator.names import CONFIGURED_CONDITION
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.creation.old_server import OldServer
 from steps.cluster.operations.creation.old_volumes import OldVolumes, newest, refusal
@@ -64,6 +65,9 @@ class FakeKube:
             code = process.wait(timeout)
             return ExecResult(code, process.stdout.read(), process.stderr.read())
 
+    def annotate(self, resource: str, name: str, annotations: dict[str, None]) -> None:
+        assert set(annotations.values()) == {None}
+
     def find(self, resource: str, name: str) -> dict[str, Any]:
         return {"metadata": {"name": name}}
 
@@ -72,9 +76,10 @@ class FakeKube:
         return {"clusterAdminUsername": OPERATOR.user, "clusterAdminPassword": OPERATOR.password}
 
 
-def snapshot(first_host: int = 1) -> ClusterSnapshot:
+def snapshot(first_host: int = 1, *, is_configured: bool = True) -> ClusterSnapshot:
+    conditions = [{"type": CONFIGURED_CONDITION, "status": str(is_configured)}]
     pods = [
-        {"metadata": {"name": pod}, "status": {"podIP": f"{HOST}.{number}"}}
+        {"metadata": {"name": pod}, "status": {"podIP": f"{HOST}.{number}", "conditions": conditions}}
         for number, pod in enumerate(PODS, start=first_host)
     ]
     return cast(ClusterSnapshot, SimpleNamespace(servers=pods, topology=SimpleNamespace(members=())))
@@ -142,7 +147,7 @@ def test_operator_gets_access_after_all_servers_have_caught_up(servers: list[Ser
         old.adopt(snapshot())
     assert old.adopted == []
     del kube.spec["initDB"]
-    assert old.adopt(snapshot()).startswith("waiting for the operator's next attempt")
+    assert old.adopt(snapshot()).startswith("waiting for the operator to add")
     assert old.adopted == ["demo-1", "demo-0"], (
         "pod 0 must be last, because the operator bootstraps the group there at once"
     )
@@ -178,6 +183,27 @@ def test_root_password_is_reset_and_never_appears_in_errors(servers: list[Server
     assert old.adopted == ["demo-1", "demo-0"]
     for server in servers:
         server.connect().close()
+
+
+def test_dissolved_servers_skip_the_setup_of_the_sidecar(servers: list[Server]) -> None:
+    kube = FakeKube(servers)
+    old = OldVolumes(ClusterHandle(cast(Kube, kube), "demo"), ROOT, PODS)
+    executed = [run_sql(server, "SET GLOBAL super_read_only=ON", "SELECT @@gtid_executed") for server in servers]
+    kube.spec["initDB"] = {"clone": {"donorUrl": "root@elsewhere"}}
+    with pytest.raises(Refused, match="spec.initDB"):
+        old.adopt(snapshot(is_configured=False))
+    del kube.spec["initDB"]
+
+    assert old.adopt(snapshot(is_configured=False)).startswith("waiting for the sidecar of demo-0, demo-1")
+    for pod, server, before in zip(PODS, servers, executed, strict=True):
+        assert run_sql(server, f"SELECT * FROM {SCHEMA}.schema_version")[0][0], "the sidecar asks this"
+        assert run_sql(server, "SELECT @@gtid_executed") == before
+        assert OldServer(cast(Kube, kube), pod, server.address).accepts_login(OPERATOR) is False
+    while old.adopt(snapshot()):
+        pass
+    assert old.adopted == ["demo-1", "demo-0"]
+    assert [run_sql(server, f"SHOW SCHEMAS LIKE '{SCHEMA}'") for server in servers] == [[], []]
+    run_sql(servers[1], "SET GLOBAL super_read_only=OFF")
 
 
 def test_diverged_servers_are_refused(servers: list[Server]) -> None:

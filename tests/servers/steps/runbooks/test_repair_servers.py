@@ -2,7 +2,6 @@
 
 import json
 import re
-from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -28,9 +27,9 @@ from steps.runbooks.repair_cluster.step import repair_cluster, repair_preflight
 from tests.help.backups.binlogs import Archived, sql
 from tests.help.cluster.approval import approve
 from tests.help.cluster.group_cluster import make_cluster
+from tests.help.cluster.own_group import adopt, own_group, write_outside_group
 from tests.help.local.apiserver import object_of
-from tests.help.local.platform import own_subnet
-from tests.help.mysql.group import FORGET, GROUP, ROOT, mysql_group
+from tests.help.mysql.group import FORGET, GROUP, ROOT
 from tests.help.mysql.stuck_group import join_and_die
 from tests.help.server_fixtures import own_kube as own_kube  # Imported as the pytest fixture `kube`.
 from tests.help.waiting import eventually
@@ -58,28 +57,10 @@ def repair(timeout_seconds=600, **decisions):
     )
 
 
-def adopt(kube, servers):
-    """Make `servers` the cluster `demo`, which has no Routers."""
-    make_cluster(kube)
-    kube.patch_cluster("demo", {"spec": {"instances": len(servers), "router": None}})
-    for number in range(3):
-        if number < len(servers):
-            kube.patch("pods", f"demo-{number}", {"status": {"podIP": servers[number].address}}, subresource="status")
-        else:
-            kube.delete("pods", f"demo-{number}", grace_seconds=0)
-
-
 @pytest.fixture
 def running(kube, group):
     adopt(kube, group)
     return group
-
-
-@contextmanager
-def own_group(kube, folder, size):
-    with mysql_group(folder, [f"{own_subnet(73)}.{number + 1}" for number in range(size)]) as servers:
-        adopt(kube, servers)
-        yield servers
 
 
 def test_member_that_the_metadata_lacks_is_registered(kube, running, monkeypatch):
@@ -219,10 +200,6 @@ def test_approval_for_a_running_group_does_not_cover_its_restart(kube, tmp_path,
         assert cluster_lock.read(kube.cluster("demo")) is None
         approve(monkeypatch, tmp_path, ask)
         assert "bootstrap the group on demo-0" in repair().summary
-
-
-def write_outside_group(server, *statements):
-    sql(server, "SET GLOBAL super_read_only = OFF", *statements, "SET GLOBAL super_read_only = ON")
 
 
 def schemas(server):

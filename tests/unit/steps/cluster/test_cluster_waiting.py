@@ -1,5 +1,6 @@
 """Tests of log messages and errors while waiting for a cluster."""
 
+import itertools
 import json
 import math
 from dataclasses import replace
@@ -16,6 +17,7 @@ from steps.cluster.state import waiting
 from steps.cluster.state.operator.pending_work import PendingWork
 from steps.cluster.state.topology import Member, View, majority_topology
 from steps.cluster.state.waiting import ClusterSnapshot, wait_until
+from steps.core import polling
 from steps.core.errors import TimedOut
 
 WAITS = {"waiting": {"reason": "CrashLoopBackOff", "message": "back-off 40s"}}
@@ -116,3 +118,34 @@ def test_crash_loop_ends_the_wait_only_for_a_new_cluster(fast_clock) -> None:
     pods.clear()
     with pytest.raises(TimedOut, match=r"^Timed out after \d+ s: no pod exists\. Goal: up\."):
         wait_until(ClusterHandle(kube, "demo", root), lambda snapshot: "no pod exists", what="up", deadline=0)
+
+
+DENIED = "mysqlsh.DBError: MySQL Error (1045): Access denied for user 'root'@'10.0.0.7' (using password: YES)"
+READ_ONLY = "mysqlsh.DBError: MySQL Error (1290): The MySQL server is running with the --super-read-only option"
+
+
+def wait_beside_sidecar(log, state=WAITS, joining=("demo-1",)):
+    """Wait for two minutes beside a sidecar that has failed three times, and return the error."""
+    sidecar = {"name": "sidecar", "restartCount": 3, "state": state, "lastState": {"terminated": {"exitCode": 1}}}
+    pods = [{"metadata": {"name": "demo-1"}, "status": {"phase": "Running", "containerStatuses": [sidecar]}}]
+    found = Cluster({"spec": {"instances": 2}, "status": {"createTime": "2026-01-01T00:00:00Z"}})
+    kube = SimpleNamespace(namespace="here", cluster=lambda _: found, servers=lambda _: pods, routers=lambda _: [])
+    kube.log = lambda *_, **__: log()
+    cluster = ClusterHandle(cast(Kube, kube), "demo", Credentials("root", "x"))
+    with pytest.raises(TimedOut) as caught:
+        wait_until(cluster, lambda _: "all", what="up", deadline=polling.now() + 120, joining=joining)
+    return str(caught.value)
+
+
+def test_failing_sidecar_of_a_joining_server_ends_the_wait_with_its_cause(fast_clock):
+    message = wait_beside_sidecar(lambda: DENIED)
+    assert "demo cannot start: the sidecar of demo-1 keeps exiting with MySQL error 1045, because" in message
+    assert "10.0.0.7" not in message, "the log must not be quoted"
+    assert wait_beside_sidecar(lambda: DENIED, joining=()).startswith("Timed out")
+    assert wait_beside_sidecar(lambda: DENIED, state={"running": {}}).startswith("Timed out")
+
+
+def test_sidecar_on_an_old_volume_does_not_end_the_wait_when_it_starts_again(fast_clock):
+    """Kubernetes returns the log of the new run while the pod's status still shows the last one."""
+    logs = itertools.cycle([READ_ONLY, READ_ONLY, "Bootstrapping"])
+    assert wait_beside_sidecar(lambda: next(logs)).startswith("Timed out")
