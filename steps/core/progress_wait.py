@@ -1,7 +1,7 @@
 """The wait for work whose duration depends on the amount of data. It ends only if the work stalls."""
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 
 from steps.core.log import Progress
@@ -59,6 +59,7 @@ class ProgressWait(Poll):
         self._stall_seconds = stall_seconds
         self._renew = renew
         self._works: dict[str, _Work] = {}
+        self._stages: set[Hashable] = set()
         self.advanced_at = -math.inf
 
     def observe(self, measure: Measure) -> None:
@@ -78,6 +79,12 @@ class ProgressWait(Poll):
             self._extend()
         work.latest = measure
         work.restarts = restarts
+
+    def reach(self, stages: set[Hashable]) -> None:
+        """Record the stages of work that has no measure. Each counts as an advance when it is first reached."""
+        if stages - self._stages:
+            self._stages |= stages
+            self._extend()
 
     def finish(self) -> None:
         """Log that the work is complete."""

@@ -1,6 +1,6 @@
 """Cluster snapshots and functions that wait for a cluster condition. Each change in the unmet condition is logged."""
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Hashable
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
@@ -13,7 +13,7 @@ from steps.cluster.state.cluster_set import ClusterSet, cluster_set_of
 from steps.cluster.state.member_progress import READ_INTERVAL_SECONDS, read_progress
 from steps.cluster.state.operator.accounts import operator_login
 from steps.cluster.state.operator.pending_work import PendingWork, read_pending_work
-from steps.cluster.state.operator.sidecar import SetupWatch
+from steps.cluster.state.operator.sidecar import SetupWatch, is_configured
 from steps.cluster.state.topology import DifferentRows, Topology, majority_topology, read_views, server_addresses
 from steps.core.errors import BadParameters, Temporary, TimedOut
 from steps.core.log import log
@@ -200,7 +200,7 @@ def wait_until(
         interval: Seconds between polls.
         advice: What to do after a timeout. It ends the error message.
         joining: The pods whose progress in cloning and catching up is logged.
-        stall_seconds: If not 0, that progress moves the deadline to this many seconds later.
+        stall_seconds: If not 0, that progress, a setup or a join moves the deadline to this many seconds later.
 
     Raises:
         ClusterRejected: The operator rejected the InnoDBCluster.
@@ -219,6 +219,7 @@ def wait_until(
             if elapsed - measured_at >= READ_INTERVAL_SECONDS:
                 measured_at = elapsed
                 _observe(attempts, cluster, snapshot, joining)
+            attempts.reach(_stages_reached(snapshot, joining))
             missing = unmet(snapshot)
         except Temporary as error:  # Keep polling, for example while the API server restarts.
             missing = str(error)
@@ -248,6 +249,13 @@ def wait_until(
     state = f"Current state: {missing}." if blocking else ""
     blocked = f"Also blocked by: {'; '.join(others)}." if others else ""
     raise WaitTimedOut(" ".join(filter(None, [failure, state, blocked, readings, advice])), readings)
+
+
+def _stages_reached(snapshot: ClusterSnapshot, joining: Collection[str]) -> set[Hashable]:
+    """Return the joining servers that are set up or ONLINE. Each of those stages can follow a delay of five minutes."""
+    configured = {(name_of(pod), "configured") for pod in snapshot.servers if is_configured(pod)}
+    online = {(pod, "online") for pod in snapshot.topology.online_pods}
+    return {(pod, stage) for pod, stage in configured | online if pod in joining}
 
 
 def _why_cannot_start(snapshot: ClusterSnapshot, joining: Collection[str], setups: SetupWatch) -> str:

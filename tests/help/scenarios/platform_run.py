@@ -221,7 +221,7 @@ class Platform:
 
     def run_command(self, command: str) -> Finished:
         """Run a printed `tiphys submit` command, and return the finished run."""
-        return self.ended(self.submit_command(command), 600)
+        return self.ended(self.submit_command(command), 1200)
 
     def submit_command(self, command: str) -> str:
         words = [word for word in shlex.split(command)[1:] if word != "--wait"]

@@ -12,7 +12,7 @@ from tests.scenarios.conformance.conformance_situations import QUICK_DRILL
 pytestmark = [pytest.mark.variation, pytest.mark.timeout(2400)]
 
 
-def test_cluster_from_a_physical_backup_can_be_drilled_and_deleted(runs, platform, subject):
+def test_cluster_from_a_physical_backup_can_be_drilled_and_deleted(backup_key, runs, platform, subject):
     backup = platform.succeeds("backup", cluster=subject.name, method="physical").outputs["backup"]
     copy = subject.sibling(runs.cleanup)
     new = {"cluster": copy.name, "create": True, "profile": subject.name, "servers": 3, "routers": 1, "storage": "2Gi"}
@@ -38,7 +38,7 @@ def test_failing_sidecar_ends_the_deployment(platform, version):
         assert done.phase == "Failed" and "Timed out" not in log, log
         assert f"cannot start: the sidecar of {name}-0 keeps exiting with MySQL error" in log, log
         command = log.partition("(see kubectl ")[2].partition(")")[0]
-        assert "MySQL Error" in platform.kubectl(*command.split())
+        assert " Error (" in platform.kubectl(*command.split())
 
         checked = platform.run("check-cluster", cluster=name)
         assert f"the sidecar of {name}-0 keeps exiting" in " ".join(platform.logs(checked).split())

@@ -34,7 +34,7 @@ _CAUSES = {
 }
 """Findings are sent to chat, so they have these texts instead of a line of the log."""
 
-_ERROR_NUMBER = re.compile(r"MySQL Error \((\d+)\)")
+_ERROR_NUMBER = re.compile(r"(?:MySQL|Shell) Error \((\d+)\)")
 _LOG_LINES = 30
 
 

@@ -12,6 +12,7 @@ import pytest
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
+from steps.cluster.model.operator.names import CONFIGURED_CONDITION
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state import waiting
 from steps.cluster.state.operator.pending_work import PendingWork
@@ -149,3 +150,17 @@ def test_sidecar_on_an_old_volume_does_not_end_the_wait_when_it_starts_again(fas
     """Kubernetes returns the log of the new run while the pod's status still shows the last one."""
     logs = itertools.cycle([READ_ONLY, READ_ONLY, "Bootstrapping"])
     assert wait_beside_sidecar(lambda: next(logs)).startswith("Timed out")
+
+
+def test_finished_setup_moves_the_deadline_once(fast_clock):
+    started = polling.now()
+
+    def servers(_):
+        configured = {"type": CONFIGURED_CONDITION, "status": str(polling.now() - started >= 500)}
+        return [{"metadata": {"name": "demo-0"}, "status": {"conditions": [configured]}}]
+
+    found = Cluster({"spec": {"instances": 1}})
+    kube = cast(Kube, SimpleNamespace(cluster=lambda _: found, servers=servers, routers=lambda _: []))
+    cluster = ClusterHandle(kube, "demo", Credentials("root", "x"))
+    with pytest.raises(TimedOut, match=r"Timed out after 1(09|10)\d s"):
+        wait_until(cluster, lambda _: "all", what="up", deadline=started + 600, joining=["demo-0"], stall_seconds=600)
