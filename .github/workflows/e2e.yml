@@ -45,7 +45,7 @@ jobs:
           sudo install argo-linux-amd64 /usr/local/bin/argo
           echo "$CHROMEWEBDRIVER" >>"$GITHUB_PATH"
       - run: >-
-          make e2e KUBECONFIG="$HOME/.kube/config" DRAIN=yes TIER=${{ matrix.tier }} VERSIONS=${{ matrix.versions }}
+          make e2e KUBECONFIG="$HOME/.kube/config" DRAIN=yes STOP_OPERATOR=yes TIER=${{ matrix.tier }} VERSIONS=${{ matrix.versions }}
           DELEGATION=${{ matrix.delegation }}
       - name: Show the table of results
         if: ${{ !cancelled() }}

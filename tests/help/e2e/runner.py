@@ -128,4 +128,7 @@ def main(tier, pytest_options, kubeconfig, **values):
 
 if __name__ == "__main__":
     sys.stdout.reconfigure(line_buffering=True)
-    main()
+    try:
+        main()
+    except ToolError as error:
+        sys.exit(f"Error: {error}")
