@@ -15,10 +15,9 @@ from tiphys.local.operator.backups import BackupController
 from tiphys.local.operator.cluster import ClusterController
 from tiphys.local.operator.context import SharedContext
 from tiphys.local.operator.router_pods import RouterPodController
-from tiphys.local.platform.record import PartState, Record
 from tiphys.local.process.files import try_lock
 from tiphys.local.process.pace import Pace
-from tiphys.local.process.service import run_part
+from tiphys.local.process.service import RESTARTS, run_part
 from tiphys.local.process.settings import Settings
 
 log = logging.getLogger(__name__)
@@ -92,7 +91,7 @@ async def run(home: Path) -> int:
         return 1
     try:
         async with Kube.from_home(home) as kube:
-            restarts = Record.load(home).parts.get("operator", PartState()).restarts
+            restarts = int(os.environ.get(RESTARTS, 0))
             await serve(kube, Settings.load(home).waits, is_first_process=not restarts)
     finally:
         os.close(lock)

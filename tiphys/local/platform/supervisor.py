@@ -19,7 +19,7 @@ from tiphys.local.platform.parts import PARTS, Part
 from tiphys.local.platform.record import PartState, Record, hold, tool_version
 from tiphys.local.platform.shutdown import POD_SECONDS, end_everything
 from tiphys.local.process.processes import Process, end, of_platform
-from tiphys.local.process.service import run_part
+from tiphys.local.process.service import RESTARTS, run_part
 from tiphys.local.process.settings import PLATFORM_VARIABLE, Settings, cache_folder
 
 LONGEST_DELAY = 30.0
@@ -107,13 +107,14 @@ class Supervisor:
         with contextlib.suppress(FileNotFoundError):
             if path.stat().st_size > LOG_LIMIT:
                 path.replace(path.with_suffix(".log.1"))
+        restarts = self.record.parts[part.name].restarts
         with path.open("ab") as output:
             return await asyncio.create_subprocess_exec(
                 *part.command(self.home),
                 stdin=asyncio.subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
-                env=part_environment(self.home, downloads=part.name == "s3"),
+                env=part_environment(self.home, downloads=part.name == "s3") | {RESTARTS: str(restarts)},
                 cwd=self.home,
                 start_new_session=True,  # Keep Ctrl-C in a terminal from reaching the components.
             )

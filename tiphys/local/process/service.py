@@ -46,6 +46,10 @@ class JsonLines(logging.Formatter):
         return json.dumps(line, default=str)
 
 
+RESTARTS = "PART_RESTARTS"
+"""Environment variable with the number of times that the supervisor has restarted a component."""
+
+
 def log_json_lines(part: str, level: int = logging.INFO) -> None:
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(JsonLines(part))
