@@ -140,10 +140,24 @@ def outsider_advice(survey: Survey, plan: RepairPlan, resources: Resources, name
         if survey.pods[each.pod].terminating or (is_new and not (each.accept and status.registered)):
             return [wait_then_check("Wait for the operator", reason, survey.cluster, namespace)]
         return [rebuild_advice(survey.cluster, each)]
+    return _wait_for_joins(survey, plan, namespace)
+
+
+def _wait_for_joins(survey: Survey, plan: RepairPlan, namespace: str) -> list[Advice]:
+    if restarted := _awaiting_expulsion(survey, plan):
+        reason = f"{join_names(restarted)} has restarted, and can rejoin once the group has expelled its old process."
+        return [wait_then_check("Wait a minute", reason, survey.cluster, namespace)]
     if joining := [pod for pod, status in survey.servers.items() if status.state == RECOVERING]:
         reason = f"{join_names(joining)} is catching up with the group."
         return [wait_then_check("Wait until it is ONLINE", reason, survey.cluster, namespace)]
     return []
+
+
+def _awaiting_expulsion(survey: Survey, plan: RepairPlan) -> list[str]:
+    if not (plan.is_running and plan.source):
+        return []
+    listed = {member.id for member in survey.servers[plan.source].view.group}
+    return [pod for pod, status in survey.servers.items() if status.uuid in listed and not status.has_started]
 
 
 def with_completion(

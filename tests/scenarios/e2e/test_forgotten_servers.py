@@ -64,6 +64,7 @@ def test_advice_rejoins_a_forgotten_member(patience, runs, subject):
     pod = last_server_as_secondary(subject)
     with runs.beside_application([pod]):
         restart_without_operator(subject, [pod])
+        wait_for(lambda: len(topology(subject.platform, subject.name).members) == 2, "the member to be expelled")
         time.sleep(patience)
         assert_state_as_recorded(subject.kube, subject.name, "forgotten-member")
         follow_advice(subject)

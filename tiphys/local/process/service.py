@@ -20,6 +20,9 @@ from typing import Any
 from steps.core.termination import skip_collection_at_exit
 from tiphys.local.process.settings import PLATFORM_VARIABLE, default_home
 
+RESTARTS = "PART_RESTARTS"
+"""Environment variable with the number of times that the supervisor has restarted a component."""
+
 _STANDARD_ATTRIBUTES = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
 _PR_SET_PDEATHSIG = 1  # This `prctl` option is defined in <linux/prctl.h>.
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -44,10 +47,6 @@ class JsonLines(logging.Formatter):
         if record.exc_info:
             line["trace"] = self.formatException(record.exc_info)
         return json.dumps(line, default=str)
-
-
-RESTARTS = "PART_RESTARTS"
-"""Environment variable with the number of times that the supervisor has restarted a component."""
 
 
 def log_json_lines(part: str, level: int = logging.INFO) -> None:
