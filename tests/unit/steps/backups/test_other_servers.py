@@ -27,6 +27,7 @@ def world(monkeypatch):
     recipient.clone_from = lambda address, *_: states.update({address: None})
     recipient.admit_operator = lambda address, _: admitted.append(address)
     monkeypatch.setattr(members, "recipient", recipient)
+    monkeypatch.setattr(members, "is_configured", lambda _: True)
     monkeypatch.setattr(members, "read_clone_status", lambda address: CloneStatus(states[address]))
     monkeypatch.setattr(members, "session", session)
     monkeypatch.setattr(members, "operator_login", Mock())

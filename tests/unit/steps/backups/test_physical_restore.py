@@ -148,6 +148,8 @@ def wait_for_clone(donor, *pods):
         routers=lambda _: [],
         all=lambda *_, **__: [],
         find=lambda *_: None,
+        log=lambda *_, **__: "",
+        namespace="tiphys",
     )
     return seed._wait_for_group(ClusterHandle(kube, "copy"), SimpleNamespace(manifest=backup()), donor, 10)
 

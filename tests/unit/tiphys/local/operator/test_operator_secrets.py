@@ -20,7 +20,7 @@ async def test_new_password_is_used_at_once_and_kept_if_the_secret_is_deleted() 
         values = {"clusterAdminUsername": "mysqladmin", "clusterAdminPassword": password}
         return {"data": {key: base64.b64encode(value.encode()).decode() for key, value in values.items()}}
 
-    shared: Any = SimpleNamespace(kube=SimpleNamespace(get=get), pace=PACES["quick"])
+    shared: Any = SimpleNamespace(kube=SimpleNamespace(get=get), pace=PACES["quick"], is_first_process=False)
     context = ClusterContext(shared, ("tiphys", "demo"))
     with pytest.raises(NotFound):
         await context.admin_account()
