@@ -140,7 +140,6 @@ def test_errant_transaction_is_refused_then_discarded_by_a_clone(platform: Platf
     primary, pod = roles(platform, demo)
     sql(platform, demo, primary, "INSERT INTO rebuilt.t VALUES (1)")
     wait_for(lambda: sql(platform, demo, pod, "SHOW SCHEMAS LIKE 'rebuilt'"), "the schema")
-    # Add the errant transaction right after leaving the group, because the operator rejoins a member within a second.
     errant = ("SET GLOBAL super_read_only = OFF", f"SET gtid_next = '{ERRANT}'", "CREATE SCHEMA errant")
     sql(platform, demo, pod, "STOP GROUP_REPLICATION", *errant)
     before = claims(platform)

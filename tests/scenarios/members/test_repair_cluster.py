@@ -120,7 +120,6 @@ def test_loser_of_a_split_brain_is_kept_out_until_it_is_rebuilt(outages: Outages
     bootstrap = "SET GLOBAL group_replication_bootstrap_group"
 
     def start_second_group() -> bool:
-        # The operator rejoins a member within a second, so this can take several attempts.
         with suppress(StepError):
             outages.sql(loser, "STOP GROUP_REPLICATION", f"{bootstrap} = ON", "START GROUP_REPLICATION")
         return outages.sql(

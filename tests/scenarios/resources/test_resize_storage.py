@@ -108,7 +108,7 @@ def test_member_outside_the_group_is_restarted_first(platform: Platform, cluster
     member = wait_until_healthy(platform, cluster).secondaries[0]
     with connect(platform, cluster, member.address) as connection:
         query(connection, "STOP GROUP_REPLICATION")
-        # The operator rejoins a member within a second. The group rejects this one until a restart resets the value.
+        # The group rejects this member until a restart resets the value.
         query(connection, "SET GLOBAL group_replication_gtid_assignment_block_size = 7")
     done = platform.succeeds("resize-storage", 900, cluster=cluster, storage="2500Mi", restart_after_seconds=1)
     oldest = min(platform.kube.servers(cluster), key=lambda pod: pod["metadata"]["creationTimestamp"])
