@@ -27,7 +27,7 @@ _NO_DECISIONS = Request(may_force=False, may_wait=False)
 
 
 def forgotten_servers(cluster: ClusterHandle, topology: Topology) -> list[str]:
-    """Return the servers on which nobody has started Group Replication since mysqld started.
+    """Return the servers on which START GROUP_REPLICATION has not run since mysqld started.
 
     That excludes a server which a person has taken out of the group, and one whose rejoin has failed. New pods and new
     members are excluded too, because the operator keeps trying to add them.

@@ -83,7 +83,7 @@ def is_configured(pod: Object) -> bool:
 
 
 def setup_failures(kube: Kube, pods: Iterable[Object], exits: int = CRASH_LOOP_EXITS) -> list[SetupFailure]:
-    """Return the unfinished setups that have failed `exits` times, unless their log is unavailable at the moment."""
+    """Return the unfinished setups that have failed `exits` times. Omit those whose log cannot be fetched."""
     unfinished = [pod for pod in pods if not (is_configured(pod) or is_terminating(pod))]
     failures = [_read_failure(kube, pod) for pod in unfinished if crash_count(pod, SIDECAR) >= exits]
     return list(filter(None, failures))
