@@ -29,17 +29,15 @@ def release_servers(cluster: ClusterHandle, topology: Topology) -> bool:
     """Remove stale channels, and bring their servers back. Return whether a server is still on its way back."""
     if not _remove_stale_channels(cluster, topology):
         # A step may have been killed after it had removed a channel.
-        return start_forgotten(cluster, topology, may_bootstrap=True)
-    for _ in poll(REJOIN_SECONDS, interval=1):
-        if not start_forgotten(cluster, read_topology(cluster), may_bootstrap=True, head_start=0):
-            return False
-    return True
+        return start_forgotten(cluster, topology)
+    attempts = poll(REJOIN_SECONDS, interval=1)
+    return all(start_forgotten(cluster, read_topology(cluster), head_start=0) for _ in attempts)
 
 
 def release_without_waiting(cluster: ClusterHandle, topology: Topology) -> None:
     """Like `release_servers`, for a caller that repeats it. No server can rejoin a standby while its watcher waits."""
     _remove_stale_channels(cluster, topology)
-    start_forgotten(cluster, topology, may_bootstrap=True)
+    start_forgotten(cluster, topology)
 
 
 def wait_for_servers(cluster: ClusterHandle, seconds: float = RESTART_SECONDS) -> Topology:

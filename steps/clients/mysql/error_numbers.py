@@ -9,6 +9,9 @@ LOGIN_DENIED = 1045
 ACCOUNT_REJECTIONS = (1698, 3118, 3955)
 """The account was refused without a password, is locked, or is blocked after failed logins."""
 UNKNOWN_SESSION = 1094
+READ_ONLY = 1290
+CANNOT_CONNECT = 2003
+UNKNOWN_HOST = 2005
 
 
 class suppress_mysql:
@@ -21,7 +24,6 @@ class suppress_mysql:
         pass
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: TracebackType | None) -> bool:
-
         return isinstance(error, mysql.connector.Error) and error.errno in self._numbers
 
 

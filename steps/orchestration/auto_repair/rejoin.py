@@ -3,7 +3,7 @@
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.auto_repair import REPAIR, RepairPolicy
 from steps.cluster.model.policy.declared import read_declarations
-from steps.cluster.operations.repair.forgotten import forgotten_servers, start_forgotten
+from steps.cluster.operations.repair.forgotten import forgotten_servers, start_next
 from steps.cluster.state.login import find_login
 from steps.cluster.state.topology import read_topology
 from steps.core.errors import StepError
@@ -26,6 +26,8 @@ def _rejoin(cluster: ClusterHandle) -> None:
         return
     cluster = cluster.with_credentials(find_login(kube, resource).credentials)
     topology = read_topology(cluster)
-    if forgotten_servers(cluster, topology) and not automatic_refusals(kube, cluster.name, REPAIR):
-        # A group that is down is left to `repair-cluster`, which also compares the members with the binlog archive.
-        start_forgotten(cluster, topology, may_bootstrap=False)
+    if not topology.quorum:
+        return  # A group that is down is left to `repair-cluster`, which also compares it with the binlog archive.
+    forgotten = forgotten_servers(cluster, topology)
+    if forgotten and not automatic_refusals(kube, cluster.name, REPAIR):
+        start_next(cluster, forgotten)

@@ -91,14 +91,13 @@ def unfinished_deletion(cluster: Cluster, servers: Sequence[Object]) -> list[Fin
     return [Finding(CHECK, CRITICAL, seen, "it cannot be created again", advice=[manual(action, sentence(seen))])]
 
 
-def recreated_cluster(kube: Kube, cluster: Cluster) -> list[Finding]:
+def recreated_cluster(kube: Kube, cluster: Cluster, servers: Sequence[Object]) -> list[Finding]:
     """Report a new InnoDBCluster whose servers the operator cannot set up, because they have earlier data."""
-    handle = ClusterHandle(kube, cluster.name)
-    read_only = [each for each in setup_failures(kube, handle.servers(), exits=1) if each.is_read_only]
+    read_only = [each for each in setup_failures(kube, servers, exits=1) if each.is_read_only]
     if cluster.is_initialized and not read_only:
         return []
     try:
-        claims = earlier_claims(handle, cluster)
+        claims = earlier_claims(ClusterHandle(kube, cluster.name), cluster)
     except Forbidden:
         return []
     if not claims:

@@ -90,7 +90,7 @@ def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float
     cluster, credentials, namespace = snapshot.cluster, login.credentials, kube.namespace
     survey = Surveyor(ClusterHandle(kube, cluster.name, credentials)).survey()
     resources = read_resources(kube, cluster, credentials, survey)
-    recreated = recreated_cluster(kube, cluster)
+    recreated = recreated_cluster(kube, cluster, snapshot.servers)
     secret = [] if recreated else causes.rejected_secret(cluster, login)  # deploy-cluster also sets root's password.
     # A rejected root Secret prevents a repair only if the operator's account cannot be used either.
     blocking_secret = [] if login.is_operator else secret

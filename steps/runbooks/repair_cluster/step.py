@@ -190,7 +190,9 @@ class RepairCluster(Change[RepairOptions, RepairClusterOutputs, _Found]):
 
     def _obstacles(self, survey: Survey, repairs: RepairPlan, resources: Resources) -> list[Finding]:
         """Return the causes that a repair cannot remove, and because of which it would hang or achieve nothing."""
-        if not self.resource.is_initialized and (recreated := recreated_cluster(self.kube, self.resource)):
+        # A group that the operator has started can need a repair while other servers still wait for deploy-cluster.
+        has_group = self.resource.is_initialized
+        if not has_group and (recreated := recreated_cluster(self.kube, self.resource, self.handle.servers())):
             return recreated
         if self.login.root_error and not self.login.is_operator:
             return causes.rejected_secret(self.resource, self.login)

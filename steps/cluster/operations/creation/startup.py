@@ -45,12 +45,14 @@ class StartupProblem:
     Attributes:
         kind: name, volume, admission, scheduling, image, memory, crash or sidecar.
         may_pass: Whether it can end without help, as when an autoscaler adds a node.
+        is_crash_loop: Whether a container keeps exiting. The waits for a cluster have their own message for that.
     """
 
     kind: str
     seen: str
     cure: str
     may_pass: bool = False
+    is_crash_loop: bool = False
 
     def __str__(self) -> str:
         return f"{sentence(self.seen)} {self.cure}"
@@ -164,14 +166,16 @@ def _pod_obstacles(pod: Object) -> Iterator[StartupProblem]:
             cure = "Check version, or set imageRepository and imagePullSecrets in a profile."
             yield StartupProblem("image", f"the image {container.get('image')} cannot be pulled", cure, may_pass=True)
     if crash := crash_loop([pod]):
-        yield StartupProblem("crash", crash, "Correct what that log names, such as a value in mycnf.")
+        cure = "Correct what that log names, such as a value in mycnf."
+        yield StartupProblem("crash", crash, cure, is_crash_loop=True)
 
 
 def _failing_sidecars(kube: Kube, servers: Sequence[Object]) -> Iterator[StartupProblem]:
     """A physical restore outlasts such failures, because its donor is away while the step is restarted."""
     for failure in setup_failures(kube, servers):
         if not failure.is_read_only:  # The diagnosis of old volumes has the cure for that.
-            yield StartupProblem("sidecar", str(failure), "Correct what that log names.", may_pass=True)
+            cure = "Correct what that log names."
+            yield StartupProblem("sidecar", str(failure), cure, may_pass=True, is_crash_loop=True)
 
 
 def correction_advice(kube: Kube, cluster: Cluster, obstacles: Sequence[StartupProblem]) -> list[Advice]:
@@ -265,7 +269,6 @@ def explaining_startup(kube: Kube, name: str) -> Iterator[None]:
         with suppress(StepError):
             cluster = kube.cluster(name)
             obstacles = read_obstacles(kube, cluster)
-            # The waits have their own message for a crash loop.
-            error.add_sequels(*(str(each) for each in obstacles if each.kind not in ("crash", "sidecar")))
+            error.add_sequels(*(str(each) for each in obstacles if not each.is_crash_loop))
             error.advice += correction_advice(kube, cluster, obstacles)
         raise

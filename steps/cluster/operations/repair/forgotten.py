@@ -46,28 +46,28 @@ def _has_started(cluster: ClusterHandle, pod: str, address: str) -> bool:
         return has_started_replication(connection)
 
 
-def start_forgotten(
-    cluster: ClusterHandle, topology: Topology, *, may_bootstrap: bool, head_start: int = HEAD_START_SECONDS
-) -> bool:
-    """Bring back one forgotten server, if that is due and needs no decision. Return whether to call this again.
+def start_forgotten(cluster: ClusterHandle, topology: Topology, head_start: int = HEAD_START_SECONDS) -> bool:
+    """Find the forgotten servers, and call `start_next` if the operator would act on them too.
 
-    Errors are only logged, because `check-cluster` reports a server that stays outside the group.
-
-    Args:
-        may_bootstrap: Whether to start the group if all servers are forgotten, and one of them has every transaction.
-        head_start: Seconds for which a server must have been running.
+    The operator starts a group that is down only if it reaches every server. Errors are only logged, because
+    `check-cluster` reports a server that stays outside the group.
     """
     try:
         forgotten = forgotten_servers(cluster, topology)
-        may_act = topology.quorum or (may_bootstrap and len(forgotten) == topology.expected)
-        return bool(forgotten) and may_act and _advance(Surveyor(cluster), forgotten, head_start)
+        may_act = topology.quorum or len(forgotten) == topology.expected
+        return bool(forgotten) and may_act and start_next(cluster, forgotten, head_start)
     except StepError as error:
         log("warning-given", message=f"A server of {cluster} may stay outside the group. {error} Run check-cluster.")
         return False
 
 
-def _advance(surveyor: Surveyor, forgotten: Collection[str], head_start: int) -> bool:
-    cluster = surveyor.cluster
+def start_next(cluster: ClusterHandle, forgotten: Collection[str], head_start: int = HEAD_START_SECONDS) -> bool:
+    """Bring back one forgotten server, if that is due and needs no decision. Return whether to call this again.
+
+    Args:
+        head_start: Seconds for which a server must have been running.
+    """
+    surveyor = Surveyor(cluster)
     survey, plan = _look(surveyor)
     returning = _returning(survey, plan, forgotten)
     action = _next_start(plan, returning)

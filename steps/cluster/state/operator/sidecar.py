@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.pods import has_condition, is_terminating, name_of
-from steps.clients.mysql.error_numbers import LOGIN_DENIED
+from steps.clients.mysql.error_numbers import CANNOT_CONNECT, LOGIN_DENIED, READ_ONLY, UNKNOWN_HOST
 from steps.cluster.model.client import Kube
 from steps.cluster.model.operator.names import CONFIGURED_CONDITION
 from steps.cluster.model.operator.server_container import crash_count, server_status
@@ -25,12 +25,11 @@ CRASH_LOOP_EXITS = 3
 SETTLE_SECONDS = 20.0
 """How long a failure must be visible. The log can be that of a new run before the pod's status shows that run."""
 
-READ_ONLY = 1290
 _CAUSES = {
     READ_ONLY: "the server is read-only and has no cluster metadata",
     LOGIN_DENIED: "a server denies its login",
-    2003: "it cannot connect to the source in spec.initDB",
-    2005: "the host in spec.initDB is unknown",
+    CANNOT_CONNECT: "it cannot connect to the source in spec.initDB",
+    UNKNOWN_HOST: "the host in spec.initDB is unknown",
 }
 """Findings are sent to chat, so they have these texts instead of a line of the log."""
 

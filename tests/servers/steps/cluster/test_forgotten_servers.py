@@ -30,8 +30,8 @@ def restart(server):
     server.wait()
 
 
-def start(cluster, **options):
-    return start_forgotten(cluster, read_topology(cluster), **{"may_bootstrap": True, "head_start": 0} | options)
+def start(cluster, head_start=0):
+    return start_forgotten(cluster, read_topology(cluster), head_start)
 
 
 def test_group_restarts_from_the_newest_server_and_only_if_all_are_forgotten(kube, servers):
@@ -44,7 +44,6 @@ def test_group_restarts_from_the_newest_server_and_only_if_all_are_forgotten(kub
     assert not start(cluster), "a person has stopped demo-1"
 
     restart(ahead)
-    assert not start(cluster, may_bootstrap=False)
     assert start(cluster, head_start=3600) and not read_topology(cluster).quorum
     eventually(lambda: not start(cluster), "both servers to be started")
     eventually(lambda: read_topology(cluster).is_whole)
@@ -62,19 +61,22 @@ def test_group_restarts_from_the_newest_server_and_only_if_all_are_forgotten(kub
 def test_join_guard_rejoins_only_with_the_consent_for_automatic_repairs(kube, servers, monkeypatch):
     cluster = ClusterHandle(kube, "demo")
     started = []
-    monkeypatch.setattr(rejoin, "start_forgotten", lambda *_, **options: started.append(options))
+    monkeypatch.setattr(rejoin, "start_next", lambda _, pods: started.extend(pods))
     restart(servers[1])
 
     def acts():
         started.clear()
         rejoin.rejoin_if_allowed(cluster)
-        return started == [{"may_bootstrap": False}]
+        return started
 
     assert not acts()
     kube.annotate("innodbclusters", "demo", {RUNBOOKS: "repair-cluster"})
-    assert acts()
+    assert acts() == ["demo-1"]
     kube.label("innodbclusters", "demo", {PROTECTED: "on"})
     assert not acts()
     kube.label("innodbclusters", "demo", {PROTECTED: None})
     kube.create("configmaps", object_of("ConfigMap", SETTINGS, data={AUTO_REPAIR: "off"}))
     assert not acts()
+    kube.delete("configmaps", SETTINGS)
+    restart(servers[0])
+    assert not acts(), "a group that is down is left to repair-cluster"
