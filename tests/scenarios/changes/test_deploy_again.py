@@ -11,6 +11,7 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.operations.creation.old_server import OldServer
+from steps.cluster.state.operator.sidecar import is_configured
 from tests.help.mysql.releases import INSTALLED
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.platform_run import Platform, wait_for
@@ -89,12 +90,15 @@ def test_redeployed_cluster_keeps_its_rows(platform: Platform, deployed: None, d
 
 @pytest.mark.variation
 def test_group_that_was_started_without_the_operator_is_taken_over(platform: Platform, deployed: None) -> None:
-    """repair-cluster did this up to version 0.6.0."""
+    """repair-cluster did this up to version 0.6.0, on volumes that still had the earlier cluster's metadata."""
     kube = platform.kube
+    first, second = (OldServer(kube, f"{NAME}-{ordinal}", "") for ordinal in range(2))
+    for server in (second, first):
+        server.run("STOP GROUP_REPLICATION")  # The operator cannot dissolve a group that is down.
     delete(kube)
     kube.create("innodbclusters", new_cluster(NAME, ClusterRequest(2, 1)))
     wait_for(lambda: len(topology(platform, NAME).views) == 2, "the servers to start")
-    first, second = (OldServer(kube, f"{NAME}-{ordinal}", "") for ordinal in range(2))
+    wait_for(lambda: all(map(is_configured, kube.servers(NAME))), "the sidecars to skip the setup")
     executed = {server: GtidSet.parse(server.state()[0]) for server in (first, second)}
     seed = first if executed[first].contains(executed[second]) else second
     bootstrap = "SET GLOBAL group_replication_bootstrap_group"

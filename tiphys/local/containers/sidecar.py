@@ -26,9 +26,6 @@ from tiphys.local.innodbcluster.sql import Session, SqlError
 lazy from tiphys.local.containers import init_db
 lazy from tiphys.local.innodbcluster.backup_spec import CloneSpec, parse_init
 
-_IN_GROUP = (
-    "SELECT COUNT(*) FROM performance_schema.replication_group_members WHERE member_state IN ('ONLINE', 'RECOVERING')"
-)
 _HAS_METADATA = f"SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name = '{SCHEMA}'"
 # Every local server starts read-only. One of Oracle's operator does so only if it has been a member.
 _IS_READ_ONLY = (
@@ -101,8 +98,6 @@ def _configure_used_server(session: Session, admin: Account, recovery: Account, 
         raise SqlError("The MySQL server is running with the --super-read-only option", _READ_ONLY)
     if has_account:
         return CONFIGURED
-    if session.rows(_IN_GROUP) != [(0,)]:
-        raise ServerNotReady("the server is already in a group but rejects the operator's account")
     if has_metadata:
         create_local(session, recovery_statements(recovery))
         return EARLIER_DATA

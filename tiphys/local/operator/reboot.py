@@ -5,7 +5,8 @@ that no group is running, and it chooses a server that has every transaction. Th
 `names.ANNOTATION_BOOTSTRAP` before the bootstrap starts. This keeps a restarted operator from choosing a second server
 while the first is still bootstrapping.
 
-Like Oracle's operator, it reboots a group only if every pod responds, however long that takes.
+Like Oracle's operator, it reboots a group only if every pod responds, however long that takes. And it creates
+a new cluster on pod 0, even if another server has newer data from an earlier cluster.
 """
 
 from collections.abc import Sequence
@@ -40,7 +41,7 @@ class Wait:
     stuck: bool = False
 
 
-def choose_seed(  # noqa: C901
+def choose_seed(
     members: Sequence[ObservedServer],
     expected: int,
     created: bool,
@@ -68,11 +69,7 @@ def choose_seed(  # noqa: C901
     candidates = [m for m in members if m.ordinal < expected and m.deleting is None and m.view and m.configured]
     if not created:
         first = next((m for m in candidates if m.ordinal == 0), None)
-        if first is None:
-            return Wait("ordinal 0 is not configured yet")
-        if first.view and first.view.empty:
-            return StartGroup(first)
-        # Server 0 has data from an earlier cluster, so wait for all servers, as in a reboot from complete outage.
+        return StartGroup(first) if first else Wait("ordinal 0 is not configured yet")
     missing = _missing(members, expected)
     unresponsive = [name for name, running in missing if running]
     if unresponsive:

@@ -180,9 +180,10 @@ class _OldVolumes:
         group = [pod for pod, (_, in_group) in states.items() if in_group]
         return cls(servers=servers, logins=logins, gtids=gtids, group=group)
 
-    @property
-    def has_earlier_group(self) -> bool:
-        return bool(self.group) and all(self.logins.get(pod) is False for pod in self.group)
+    def has_earlier_group(self, first: str) -> bool:
+        """Return whether a group runs that the operator cannot have created, because it does that on `first`."""
+        is_operators = first in self.group and self.logins.get(first) is not False
+        return bool(self.group) and not is_operators
 
     @property
     def unprepared(self) -> list[str]:
@@ -251,7 +252,7 @@ class OldVolumes:
         if all(logins.values()):
             return ""
         survey = _OldVolumes.read(servers, logins)
-        if survey.has_earlier_group and not snapshot.cluster.is_initialized:
+        if survey.has_earlier_group(first) and not snapshot.cluster.is_initialized:
             return _stop_group([servers[pod] for pod in survey.group], snapshot)
         if pending := self._preserve_transactions(survey, first):
             return pending

@@ -1,9 +1,11 @@
 """Tests of detecting volume claims that an earlier cluster of the same name left behind."""
 
+import pytest
+
 from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
-from steps.cluster.operations.creation.old_volumes import describe_old_data, leftover_claims, unused_claims
+from steps.cluster.operations.creation.old_volumes import _OldVolumes, describe_old_data, leftover_claims, unused_claims
 
 USUAL = ClusterRequest(3, 2)
 
@@ -22,3 +24,19 @@ def test_claims_of_an_earlier_cluster_are_reported(kube: Kube) -> None:
     assert "an earlier cluster with this name (PVC datadir-demo-0, datadir-demo-1)" in warning
     kube.create("innodbclusters", new_cluster("demo", USUAL))
     assert leftover_claims(ClusterHandle(kube, "demo"), 3) == [], "the claims of an existing cluster are not leftovers"
+
+
+@pytest.mark.parametrize(
+    ("group", "logins", "is_earlier"),
+    [
+        ([], {"demo-0": True, "demo-1": False}, False),
+        (["demo-0"], {"demo-0": True, "demo-1": False}, False),
+        (["demo-0"], {"demo-1": False}, False),
+        (["demo-0", "demo-1"], {"demo-0": False, "demo-1": False}, True),
+        # The sidecar has given the operator an account on the writable primary. Pod 0 would be cloned over it.
+        (["demo-1"], {"demo-0": False, "demo-1": True}, True),
+    ],
+)
+def test_only_a_group_on_the_first_pod_can_be_the_operators(group, logins, is_earlier):
+    survey = _OldVolumes(servers={}, logins=logins, gtids={}, group=group)
+    assert survey.has_earlier_group("demo-0") is is_earlier

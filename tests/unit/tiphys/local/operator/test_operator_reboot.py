@@ -29,10 +29,10 @@ def test_a_new_cluster_starts_on_ordinal_0_without_waiting_for_the_others() -> N
     assert decide([member(0, None, configured=False), member(1, outside(1, last=0))], created=False) == "wait"
 
 
-def test_a_new_cluster_on_old_claims_waits_for_all_and_takes_the_newest() -> None:
+def test_a_new_cluster_on_old_claims_starts_on_the_first_pod_even_if_that_is_behind() -> None:
     old = [member(0, outside(0, last=5)), member(1, outside(1, last=9)), member(2, outside(2, last=7))]
-    assert decide(old, created=False) == "demo-1"
-    assert decide(old[:1] + [member(1, None, configured=False), old[2]], created=False) == "wait"
+    assert decide(old, created=False) == "demo-0"
+    assert decide(old[:1] + [member(1, None, configured=False), old[2]], created=False) == "demo-0"
 
 
 def test_after_an_outage_the_member_with_all_transactions_starts() -> None:
