@@ -24,8 +24,8 @@ def node_problem(kube: Kube, name: str) -> str:
         node = kube.get("nodes", name)
     except NotFound:
         return f"its node {name} no longer exists"
-    except Forbidden as error:
-        log("node-read-failed", why=str(error))
+    except Forbidden:
+        log("node-read-failed", node=name, why="the optional node permissions are not granted")
         return ""
     if node.get("spec", {}).get("unschedulable"):
         return f"its node {name} is cordoned, so it may soon be drained"
