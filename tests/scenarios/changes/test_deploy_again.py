@@ -9,9 +9,12 @@ from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.operations.creation.old_server import OldServer
+from steps.cluster.state.operator.accounts import operator_login
 from steps.cluster.state.operator.sidecar import is_configured
+from steps.cluster.state.topology import server_addresses
 from tests.help.mysql.releases import INSTALLED
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.platform_run import Platform, wait_for
@@ -148,6 +151,11 @@ def test_diverged_volumes_are_refused_until_one_is_deleted(platform: Platform, d
     assert f"{NAME}-1 has transactions that {NAME}-0 lacks: " in logs
     assert f"{NAME}-0 has transactions that {NAME}-1 lacks: " in logs
     assert f"kubectl delete pvc datadir-{NAME}-1 -n tiphys --wait=false; kubectl delete pod {NAME}-1 -n tiphys" in logs
+    # Oracle's operator would overwrite a server that it can log in to. The stand-in would only leave it out.
+    operator = operator_login(ClusterHandle(kube, NAME), root_credentials(kube, kube.cluster(NAME)))
+    second = OldServer(kube, f"{NAME}-1", server_addresses(kube.servers(NAME))[f"{NAME}-1"])
+    assert second.accepts_login(operator) is False
+    assert second.run("SELECT id FROM kept.t WHERE id = 4") == [["4"]]
     kube.delete("persistentvolumeclaims", f"datadir-{NAME}-1")
     kube.delete("pods", f"{NAME}-1")
     platform.succeeds("deploy-cluster", **SMALL)

@@ -48,6 +48,10 @@ _FOR_CHANNEL, _DROP_COPIER = f"FOR CHANNEL '{CHANNEL}'", f"DROP USER IF EXISTS '
 _UNLOGGED = ("SET sql_log_bin = 0", "SET GLOBAL super_read_only = OFF")
 
 
+def _drop_account(account: Credentials) -> str:
+    return f"DROP USER IF EXISTS {literal(account.user)}@'%'"
+
+
 @dataclass(frozen=True)
 class OldServer:
     """A server on which statements are run with the mysql client inside its container."""
@@ -129,13 +133,20 @@ class OldServer:
         ((read_only, has_data, has_metadata),) = self.run(_SETUP_STATE)
         return read_only == "1" and has_data == "1" and has_metadata == "0"
 
+    def has_metadata(self) -> bool:
+        ((_, _, has_metadata),) = self.run(_SETUP_STATE)
+        return has_metadata != "0"
+
+    def lock_operator_out(self, operator: Credentials) -> None:
+        self._change(_drop_account(operator))
+
     def skip_sidecar_setup(self, operator: Credentials) -> None:
         """Create the view from which the sidecar concludes that the server needs no setup.
 
         The operator must not find that view, so it loses its account until `let_operator_in`.
         """
         self._change(
-            f"DROP USER IF EXISTS {literal(operator.user)}@'%'",
+            _drop_account(operator),
             f"CREATE SCHEMA IF NOT EXISTS {METADATA}",
             f"CREATE VIEW {METADATA}.schema_version (major, minor, patch) AS SELECT 1, 0, 0",
         )

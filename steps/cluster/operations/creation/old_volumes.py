@@ -7,6 +7,7 @@ Oracle's operator cannot do this alone, for these reasons:
 - Before 9.6, or if the group was down at its deletion, the metadata remains, and the operator rejects it.
 - The operator generates a new account for each InnoDBCluster, which a server with old data lacks (error 1045).
 - It bootstraps the group on pod 0, and overwrites the other servers with a clone, even if they have newer data.
+  Its check for errant transactions reads a misspelled variable, and finds none (``check_errant_gtids`` in 26.10.0).
 """
 
 from collections.abc import Mapping, Sequence
@@ -189,6 +190,16 @@ class _OldVolumes:
     def unprepared(self) -> list[str]:
         return [pod for pod, accepted in self.logins.items() if not accepted and pod not in self.group]
 
+    def exposed(self, first: str) -> list[str]:
+        """Return the servers that the operator can already overwrite, although they have transactions of their own.
+
+        The sidecar gives the operator its account on a server without metadata that someone has made writable.
+        """
+        outside = [pod for pod, accepted in self.logins.items() if accepted and pod not in (first, *self.group)]
+        copied = [GtidSet.parse(self.gtids[source]) for source in self.group or [first]]
+        ahead = [pod for pod in outside if all(GtidSet.parse(self.gtids[pod]) - each for each in copied)]
+        return [pod for pod in ahead if not self.servers[pod].has_metadata()]
+
 
 @dataclass
 class OldVolumes:
@@ -249,11 +260,19 @@ class OldVolumes:
             return f"waiting for a response from {', '.join(unanswered)} (data of an earlier cluster)"
         if unconfigured:
             return f"waiting for the sidecar of {', '.join(unconfigured)}, whose next start can take five minutes"
-        if all(logins.values()):
+        if all(logins.values()) and set(waiting) <= set(self.adopted):
             return ""
-        survey = _OldVolumes.read(servers, logins)
+        return self._prepare(_OldVolumes.read(servers, logins), snapshot, operator)
+
+    def _prepare(self, survey: _OldVolumes, snapshot: ClusterSnapshot, operator: Credentials) -> str:
+        """Take the next step for servers that respond and are configured, and return what is still pending."""
+        first = pod_name(self.cluster.name, 0)
+        if exposed := survey.exposed(first):
+            return _lock_operator_out([survey.servers[pod] for pod in exposed], operator)
+        if all(survey.logins.values()):
+            return ""
         if survey.has_earlier_group(first) and not snapshot.cluster.is_initialized:
-            return _stop_group([servers[pod] for pod in survey.group], snapshot)
+            return _stop_group([survey.servers[pod] for pod in survey.group], snapshot)
         if pending := self._preserve_transactions(survey, first):
             return pending
         refuse_initial_data(self.cluster.read())  # A sync may have added the field since the plan.
@@ -345,6 +364,12 @@ def renew_operator_password(kube: Kube, snapshot: ClusterSnapshot, pod: str, roo
         raise refusal({(primary.pod, pod): str(errant)}, primary.pod, [pod], kube.namespace)
     server.set_password(operator)
     log("volume-adopted", pod=pod, what="passwords from before a rotation")
+
+
+def _lock_operator_out(servers: Sequence[OldServer], operator: Credentials) -> str:
+    for server in servers:
+        server.lock_operator_out(operator)
+    return f"keeping the operator from overwriting {', '.join(server.pod for server in servers)}"
 
 
 def _stop_group(members: Sequence[OldServer], snapshot: ClusterSnapshot) -> str:
