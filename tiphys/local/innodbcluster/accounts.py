@@ -108,14 +108,15 @@ def recovery_statements(recovery: Account) -> list[Statement]:
 
 
 def create_local(session: Session, statements: list[Statement]) -> None:
-    """Run account statements (see `local_statements`) on a server that is not in a group.
+    """Run account statements (see `local_statements`) on one server, and leave it as read-only as it was.
 
     Binary logging is disabled because each server creates these accounts itself. Logged statements would be errant
-    transactions, and the group would reject the server. Do not use this function on a member of a running group.
+    transactions, and the group would reject the server.
     """
+    ((was_read_only,),) = session.rows("SELECT @@super_read_only")
     session.run("SET sql_log_bin=0", "SET GLOBAL super_read_only=OFF", "SET GLOBAL read_only=OFF")
     session.run_each(statements)
-    session.run("SET GLOBAL super_read_only=ON", "SET sql_log_bin=1")
+    session.run(f"SET GLOBAL super_read_only={was_read_only}", "SET sql_log_bin=1")
 
 
 def refuse_earlier_cluster(session: Session, group_name: str) -> None:
