@@ -20,6 +20,7 @@ from steps.backups.dump_format.source_settings import TRANSACTION_LIMIT
 from steps.backups.loading.row_values import without_row_values
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.error_numbers import HOOK_FAILED
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.mysql.stop_replica import stop_replica
@@ -44,7 +45,6 @@ _WORKER_ERRORS = f"""
 SELECT last_error_message, applying_transaction FROM performance_schema.replication_applier_status_by_worker
 WHERE channel_name = '{CHANNEL}' AND last_error_number ORDER BY last_error_timestamp LIMIT 1
 """
-_REJECTED_BY_GROUP = 3100
 _UNFIT_TABLE = (3098, 3635)
 _UNFIT_TABLE_MESSAGE = """
 SELECT data FROM performance_schema.error_log WHERE error_code IN ('MY-011542', 'MY-011543')
@@ -243,7 +243,7 @@ class Channel:
             self.move.advice("Remove the cause of any error, and then continue the move."),
             self.move.start_over(),
         ]
-        if status.error == _REJECTED_BY_GROUP:
+        if status.error == HOOK_FAILED:
             why = "The transaction may exceed the group's size limit. Lift it, and continue the move."
             advice.insert(0, submit("set-config", why, cluster=self.move.cluster, settings=f"{TRANSACTION_LIMIT}=0"))
         return StepError(f"{self.move.cluster} {status}. {message}".strip(), None, advice)

@@ -15,6 +15,7 @@ from itertools import cycle
 lazy import mysql.connector
 
 from steps.clients.mysql.connection import query
+from steps.clients.mysql.error_numbers import DEADLOCK
 from steps.clients.mysql.tokens import Name
 from steps.core.errors import StepError
 from steps.sql_import.joining import join_rows
@@ -24,7 +25,7 @@ from steps.sql_import.statements import StagingSession
 TRANSACTION_BYTES = MIB // 2
 """A transaction ends after this much SQL. That is far below the group's limit, even though rows grow in the binlog."""
 QUEUED_BYTES = 16 * MIB
-DEADLOCK, ATTEMPTS = 1213, 20
+ATTEMPTS = 20
 
 _PLAIN_INSERT = re.compile(rb"INSERT\s+INTO\b.{1,8000}?\bVALUES", re.IGNORECASE | re.DOTALL)
 

@@ -11,7 +11,7 @@ import mysql.connector
 from steps.backups.binlogs.statements.columns import read_column
 from steps.clients.mysql.binlog.rows import empty_metadata
 from steps.clients.mysql.connection import Connection, query
-from steps.clients.mysql.error_numbers import suppress_mysql
+from steps.clients.mysql.error_numbers import DEADLOCK, LOCK_NOWAIT, LOCK_TIMEOUT, QUERY_INTERRUPTED, suppress_mysql
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Cursor, tokenize
 from steps.core import polling
@@ -33,8 +33,8 @@ STALLED_SECONDS = 10
 """`wait_timeout` while batches run. It is short so that the server releases the row locks of a lost pod."""
 WATCH_SECONDS = 0.02
 
-_BUSY = frozenset({1205, 1213, 1317, 3572})
-"""MySQL errors for lock contention: lock wait timeout, deadlock, a killed lock wait, and a failed NOWAIT."""
+_BUSY = frozenset({LOCK_TIMEOUT, DEADLOCK, QUERY_INTERRUPTED, LOCK_NOWAIT})
+"""The errors of lock contention. A lock wait that is killed counts as an interrupted query."""
 _REJECTED = frozenset({1032, 1062, 1216, 1217, 1451, 1452, 1586, 1761, 1762})
 """MySQL errors for a missing row, a duplicate key and foreign key violations."""
 _NO_SUCH_TABLE = frozenset({1049, 1146})

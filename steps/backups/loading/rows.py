@@ -35,7 +35,7 @@ from steps.clients.mysql.connection import (
     refuses_statement,
     session,
 )
-from steps.clients.mysql.error_numbers import suppress_mysql
+from steps.clients.mysql.error_numbers import HOOK_FAILED, suppress_mysql
 from steps.cluster.health.named_locks import take_named_lock
 from steps.cluster.state.restores.state import DAMAGED, DISCARDING, REPLACE_PHASES, SCHEMA, Restore
 from steps.core.errors import StepError
@@ -62,9 +62,6 @@ _DATA_TRUNCATED, _DEPRECATED = 1265, 1287
 
 _MAX_WARNINGS = 65_535
 """The largest warning count that the MySQL protocol can report."""
-
-_HOOK_REFUSED = 3100
-"""Error code for a failed replication hook, raised if a commit exceeds `group_replication_transaction_size_limit`."""
 
 _COLUMN = re.compile(r".*\b[Cc]olumn '(.*)' (?:at row -?\d+|cannot be null)", re.DOTALL)
 _NO_COLUMN = ("", "(null)")
@@ -445,7 +442,7 @@ def _commit(connection: Connection, limit: int) -> None:
     try:
         query(connection, "COMMIT")
     except mysql.connector.Error as error:
-        if error.errno != _HOOK_REFUSED or limit // 4 < MIN_TRANSACTION_BYTES:
+        if error.errno != HOOK_FAILED or limit // 4 < MIN_TRANSACTION_BYTES:
             raise
         query(connection, "ROLLBACK")
         raise _TooLarge from error

@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection
 from steps.backups.loading.rows import Target
 from steps.backups.swap.staging import Name, qualified
 from steps.clients.mysql.connection import Connection, query
-from steps.clients.mysql.error_numbers import cause_number
+from steps.clients.mysql.error_numbers import DEADLOCK, LOCK_TIMEOUT, cause_number
 from steps.cluster.health.named_locks import find_foreign_holder
 from steps.cluster.state.restores.state import LOCK
 from steps.core.errors import Temporary
@@ -27,7 +27,7 @@ _SESSION_LOCK = f"{LOCK}.swap"
 The lock makes a new run wait until the last statement of a killed run has finished.
 """
 
-_LOCK_ERRORS = (1205, 1213)
+_LOCK_ERRORS = (LOCK_TIMEOUT, DEADLOCK)
 
 
 class TryAgain(Exception):

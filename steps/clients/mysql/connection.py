@@ -11,7 +11,16 @@ from weakref import WeakKeyDictionary
 
 lazy import mysql.connector
 
-from steps.clients.mysql.error_numbers import LOGIN_DENIED
+from steps.clients.mysql.error_numbers import (
+    CANNOT_CONNECT,
+    CONNECTION_LOST,
+    LOCK_NOWAIT,
+    LOGIN_DENIED,
+    QUERY_TIMEOUT,
+    TOO_MANY_CONNECTIONS,
+    TOO_MANY_USER_CONNECTIONS,
+    TRANSIENT,
+)
 from steps.clients.mysql.reserved import wait_for_reserved
 from steps.clients.mysql.tls import (
     NOT_VERIFIED,
@@ -52,14 +61,10 @@ POD_ATTRIBUTE = "tiphys_pod"
 The cluster is last, so that a value which the server has truncated matches no cluster.
 """
 
-_UNAVAILABLE = frozenset(
-    {2002, 2003, 2006, 2013, 2055, 1053, 1040, 1203, 3100, 3101, 1290, 1205, 1213, 1317, 3024, 3572}
-)
-"""Errors that are worth a retry.
-
-They cover a refused or lost connection, too many connections, a shutdown, a read-only or fenced member, a rollback by
-the group, a lock wait timeout, a deadlock and an interrupted query.
-"""
+_NO_SOCKET = 2002
+_NO_SESSION = {_NO_SOCKET, CANNOT_CONNECT, TOO_MANY_CONNECTIONS, TOO_MANY_USER_CONNECTIONS, *CONNECTION_LOST}
+_UNAVAILABLE = frozenset({*_NO_SESSION, *TRANSIENT, QUERY_TIMEOUT, LOCK_NOWAIT})
+"""Errors that are worth a retry."""
 
 _DISK_FULL = frozenset({1021, 1114, 3675})
 """Error codes that indicate a full disk on the server."""

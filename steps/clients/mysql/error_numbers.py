@@ -8,10 +8,24 @@ TOO_MANY_CONNECTIONS = 1040
 LOGIN_DENIED = 1045
 ACCOUNT_REJECTIONS = (1698, 3118, 3955)
 """The account was refused without a password, is locked, or is blocked after failed logins."""
+SHUTTING_DOWN = 1053
 UNKNOWN_SESSION = 1094
+TOO_MANY_USER_CONNECTIONS = 1203
+LOCK_TIMEOUT = 1205
+DEADLOCK = 1213
 READ_ONLY = 1290
+QUERY_INTERRUPTED = 1317
 CANNOT_CONNECT = 2003
 UNKNOWN_HOST = 2005
+CONNECTION_LOST = (2006, 2013, 2055)
+QUERY_TIMEOUT = 3024
+HOOK_FAILED = 3100
+"""Group Replication refused a commit, for example above `group_replication_transaction_size_limit`."""
+ROLLED_BACK_BY_GROUP = 3101
+LOCK_NOWAIT = 3572
+
+TRANSIENT = (SHUTTING_DOWN, LOCK_TIMEOUT, DEADLOCK, READ_ONLY, QUERY_INTERRUPTED, HOOK_FAILED, ROLLED_BACK_BY_GROUP)
+"""The errors of a transaction that a shutdown, a lock or a change of the primary has ended."""
 
 
 class suppress_mysql:

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from steps.backups.status.divergence import rebuild_advice
-from steps.clients.mysql.error_numbers import LOGIN_DENIED
+from steps.clients.mysql.error_numbers import LOCK_TIMEOUT, LOGIN_DENIED
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
 from steps.cluster.health.secret_advice import disagreement_advice
 from steps.cluster.health.stalls.cures import Cures
@@ -13,7 +13,7 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.creation.startup import TAKEN_NAME, correction_advice, read_obstacles
 from steps.cluster.operations.repair.fence import ACCEPT, FENCE, is_fenced
-from steps.cluster.operations.repair.lockout import LOCK_TIMEOUT, stored_lockouts
+from steps.cluster.operations.repair.lockout import stored_lockouts
 from steps.cluster.operations.repair.state import Survey
 from steps.cluster.state.activity.load import MEMBER_ACTION
 from steps.cluster.state.activity.model import MemberActivity

@@ -10,6 +10,7 @@ lazy import mysql.connector
 from steps.backups.loading.rows import Target
 from steps.backups.scratch.records import QueryResult, UserQuery
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Connection, query, session
+from steps.clients.mysql.error_numbers import CONNECTION_LOST
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.orchestration.verification import expectations
@@ -23,9 +24,6 @@ SUFFIX = "-verify-queries"
 FIELDS = frozenset({"name", "sql", "expect"})
 MAX_ROWS = 10_000
 """The maximum number of rows in a query result. A query that returns more fails its check."""
-
-CONNECTION_ERRORS = (2006, 2013, 2055)
-"""Client error codes for a lost connection."""
 
 
 def parse_queries(data: Mapping[str, str], place: str) -> list[UserQuery]:
@@ -114,7 +112,7 @@ def _run_query(target: Target, user_query: UserQuery, snapshot_time: datetime, t
             bad = bad or mismatch(user_query.expect, rows, snapshot_time, user_query.written)
         except mysql.connector.Error as error:
             timed_out = time.monotonic() - started >= timeout
-            has_server_failed = error.errno in CONNECTION_ERRORS or server_failure(error)
+            has_server_failed = error.errno in CONNECTION_LOST or server_failure(error)
             if has_server_failed and not timed_out:
                 raise  # Do not record this as a failed check, because it says nothing about the data.
             bad = f"the query timed out after {timeout:g} s" if timed_out else f"the query failed: {error}"

@@ -13,6 +13,7 @@ from steps.clients.kube.lost_nodes import is_on_lost_node
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.quantities import amount
 from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.clients.mysql.error_numbers import CANNOT_CONNECT, CONNECTION_LOST, QUERY_INTERRUPTED, SHUTTING_DOWN
 from steps.cluster.health.storage import resize_advice
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
@@ -28,7 +29,8 @@ from steps.orchestration.diagnosis.resources import logged_errors
 
 _WRITE_ERRORS = frozenset({3, 1004, 1021, 1026, 1030, 1114, 1598, 1878, 3675, 3873})
 _MEMORY_ERRORS = frozenset({5, 1037, 1038, 1041, 1135, 1206, 3015, 3044, 3950, 3985, 4081, 4082})
-_INTERRUPTIONS = frozenset({1053, 1158, 1159, 1160, 1161, 1317, 2003, 2006, 2013, 2055})
+_NETWORK_ERRORS = (1158, 1159, 1160, 1161)
+_INTERRUPTIONS = frozenset({SHUTTING_DOWN, QUERY_INTERRUPTED, CANNOT_CONNECT, *CONNECTION_LOST, *_NETWORK_ERRORS})
 _RECENT_ERRORS = (
     "SELECT error_number FROM performance_schema.events_errors_summary_global_by_error"
     " WHERE sum_error_raised > sum_error_handled AND UNIX_TIMESTAMP(last_seen) >= UNIX_TIMESTAMP() - CEIL(%s)"

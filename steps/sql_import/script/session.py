@@ -7,6 +7,7 @@ from contextlib import suppress
 lazy import mysql.connector
 
 from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.error_numbers import CONNECTION_LOST, SHUTTING_DOWN
 from steps.clients.mysql.tokens import Name
 from steps.sql_import.reading import model, programs, rows, tables
 from steps.sql_import.reading.interpreter import KINDS
@@ -27,7 +28,7 @@ from steps.sql_import.script.needs import Needs
 from steps.sql_import.statements import Rejected, value_warnings
 
 _DENIED = (1044, 1045, 1095, 1142, 1143, 1227, 1370, 3948)
-_SERVER_FAILED = (-1, 1021, 1053, 2006, 2013, 2055)
+_SERVER_FAILED = (-1, 1021, SHUTTING_DOWN, *CONNECTION_LOST)
 _UNUSABLE_VARIABLE = (1193, 1227)
 _VALUE_FOR_GENERATED_COLUMN = 3105
 _BEFORE_DEFINER = ("CREATE", "REPLACE", "ALTER", "UNDEFINED", "MERGE", "TEMPTABLE")

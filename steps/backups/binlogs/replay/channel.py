@@ -13,6 +13,7 @@ from steps.backups.binlogs.replay.feed import ArchiveFeed
 from steps.backups.binlogs.replay.source_server import SourceServer, serve
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.error_numbers import TRANSIENT
 from steps.clients.mysql.gtid import Gtid
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.mysql.prepared_xa import read_prepared
@@ -28,8 +29,6 @@ CONNECT_SECONDS = 60.0
 STATEMENT_SECONDS = 3600.0
 """Statement timeout. It is long because STOP REPLICA waits for the transactions that are being applied."""
 _FOR_CHANNEL = f"FOR CHANNEL '{CHANNEL}'"
-_INTERRUPTED = frozenset({1053, 1205, 1213, 1290, 1317, 3100, 3101})
-"""Transient applier errors, caused by a shutdown, a lock or a primary that stepped down."""
 _AFTER_OTHER_WORKER = 3030
 """Error number of an applier worker that stopped only because an earlier transaction failed."""
 
@@ -173,6 +172,6 @@ def check_applier(connection: Connection) -> None:
     failures = [row[1:] for row in errors if row[1] and row[1] != _AFTER_OTHER_WORKER]
     number, message, gtid = failures[0] if failures else (0, "its channel was stopped", "")
     message = re.sub(r"(?is)(IDENTIFIED )(?:WITH|BY).*", r"\1...", message)  # Redact password hashes from the error.
-    if not number or number in _INTERRUPTED:
+    if not number or number in TRANSIENT:
         raise Temporary(f"The primary stopped applying the archive: {message}")
     raise TransactionRefused(gtid, number, message)

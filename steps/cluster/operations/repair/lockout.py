@@ -3,19 +3,20 @@
 from collections.abc import Collection, Mapping
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
-from steps.clients.mysql.error_numbers import cause_number
+from steps.clients.mysql.error_numbers import LOCK_TIMEOUT, READ_ONLY, TOO_MANY_CONNECTIONS, cause_number
 from steps.clients.mysql.option_file import same_value, settings_of
 from steps.cluster.model.operator.names import METADATA
 from steps.cluster.operations.repair.fence import ENABLE_SQL, FENCE
 from steps.core.errors import StepError
 
-READ_ONLY = ("super_read_only", "read_only")
+_READ_ONLY_VARIABLES = ("super_read_only", "read_only")
 SWITCHES = ("offline_mode", "transaction_read_only")
 INIT_CONNECT = "init_connect"
 
-LOCK_TIMEOUT = 1205
 _INIT_CONNECT_FAILED = 1184
-REFUSALS = (LOCK_TIMEOUT, _INIT_CONNECT_FAILED, 1040, 1290, 1792, 3032)
+_READ_ONLY_TRANSACTION = 1792
+_OFFLINE_MODE = 3032
+REFUSALS = (LOCK_TIMEOUT, TOO_MANY_CONNECTIONS, READ_ONLY, _INIT_CONNECT_FAILED, _READ_ONLY_TRANSACTION, _OFFLINE_MODE)
 """The errors of `try_write` that an application would get too."""
 
 _PERSISTED = "SELECT variable_name FROM performance_schema.persisted_variables WHERE variable_value IN ('ON', '1')"
@@ -41,7 +42,7 @@ def read_lockouts(connection: Connection, variables: Mapping[str, str], write_er
     names = [name for name in SWITCHES if variables.get(name) == "ON" or name in persisted]
     # MySQL Shell persists super_read_only, and a primary is read-only during a switchover.
     if writes and variables.get("read_only") == "ON" and not query(connection, _GROUP_ACTION):
-        names += [name for name in READ_ONLY if variables.get(name) == "ON"]
+        names += [name for name in _READ_ONLY_VARIABLES if variables.get(name) == "ON"]
     return [*names, INIT_CONNECT] if write_error == _INIT_CONNECT_FAILED and variables.get(INIT_CONNECT) else names
 
 
@@ -57,5 +58,5 @@ def reset_lockouts(connection: Connection, names: Collection[str]) -> None:
             query(connection, ENABLE_SQL)
             continue
         query(connection, f"SET GLOBAL {name} = %s", ["" if name == INIT_CONNECT else "OFF"])
-        if name not in READ_ONLY:  # Every server must start read-only. The group lifts that on its primary.
+        if name not in _READ_ONLY_VARIABLES:  # Every server must start read-only. The group lifts that on its primary.
             query(connection, f"RESET PERSIST IF EXISTS {name}")

@@ -10,7 +10,7 @@ from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.binlog.recent_commits import latest, read_recent_commits
 from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
-from steps.clients.mysql.error_numbers import LOGIN_DENIED, cause_number
+from steps.clients.mysql.error_numbers import LOCK_TIMEOUT, LOGIN_DENIED, cause_number
 from steps.clients.mysql.gtid import GtidSet, with_uuids
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.mysql.tls import UnverifiedPeer
@@ -21,7 +21,7 @@ from steps.cluster.model.operator.registered import INSTANCES_SQL
 from steps.cluster.model.spec.innodbcluster import pod_name
 from steps.cluster.model.standby_role import role_of
 from steps.cluster.operations.repair.fence import FENCE, as_standby
-from steps.cluster.operations.repair.lockout import LOCK_TIMEOUT, read_lockouts, try_write
+from steps.cluster.operations.repair.lockout import read_lockouts, try_write
 from steps.cluster.operations.repair.pods import judge_pod, node_problem
 from steps.cluster.operations.repair.state import FORCING, Pod, Status, Survey
 from steps.cluster.state.activity.load import ACTION_DISABLED_SQL
