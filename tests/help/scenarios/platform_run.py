@@ -72,6 +72,12 @@ class Finished:
         return {item["name"]: item["value"] for item in found}
 
     @property
+    def failures(self) -> str:
+        """The messages of the steps that have failed."""
+        steps = [node for node in self.workflow["status"].get("nodes", {}).values() if node["type"] == "Pod"]
+        return "; ".join(node.get("message", "") for node in steps if node["phase"] in ("Failed", "Error"))
+
+    @property
     def next(self) -> list[dict[str, Any]]:
         return json.loads(self.outputs["next"])
 
@@ -200,9 +206,9 @@ class Platform:
         return self.ended(self.submit(template, **parameters), timeout)
 
     def succeeds(self, template: str, /, timeout: float = 600, **parameters: object) -> Finished:
-        """Run a template and assert that it succeeds. The failure message includes the logs."""
+        """Run a template and assert that it succeeds. The failure message has the cause, and then the logs."""
         done = self.run(template, timeout, **parameters)
-        assert done.phase == "Succeeded", f"{done.name} {done.phase}:\n{self.logs(done)}"
+        assert done.phase == "Succeeded", f"{done.name} {done.phase}: {done.failures}\n{self.logs(done)}"
         return done
 
     def follow(self, entry: dict[str, Any]) -> Finished:
