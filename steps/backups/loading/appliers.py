@@ -8,7 +8,7 @@ from contextlib import suppress
 from steps.backups.loading.row_values import without_row_values
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.core.advice import check_cluster
-from steps.core.errors import Incomplete, Temporary
+from steps.core.errors import Incomplete, StepError, Temporary
 from steps.core.polling import now
 from steps.core.threads import map_in_threads
 
@@ -68,7 +68,8 @@ class ApplierWatch:
         return "; ".join(filter(None, map_in_threads(lambda pod: self._failure(pod, addresses[pod]), pods)))
 
     def _failure(self, pod: str, address: str) -> str:
-        with suppress(Temporary), session(address, SERVER_PORT, self._credentials, read_timeout=5) as connection:
+        # A new server denies the login until the operator's sidecar has created the accounts.
+        with suppress(StepError), session(address, SERVER_PORT, self._credentials, read_timeout=5) as connection:
             for age, number, message in query(connection, _ERRORS):
                 if float(age) <= now() - self._begun:
                     # The statement is cut off, because it can contain a password hash.

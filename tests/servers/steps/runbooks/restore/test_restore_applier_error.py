@@ -1,5 +1,7 @@
 """Tests that a restore ends with the applier's error if a secondary cannot apply it."""
 
+from dataclasses import replace
+
 import pytest
 
 from steps.backups.dump_format.layout import backup_prefix
@@ -22,6 +24,13 @@ from tests.help.waiting import eventually
 
 TABLE = ("CREATE SCHEMA s", "CREATE TABLE s.t (id VARCHAR(20) PRIMARY KEY)", "INSERT INTO s.t VALUES ('private')")
 STATE = "SELECT member_state FROM performance_schema.replication_group_members WHERE member_id = @@server_uuid"
+
+
+def test_new_server_without_accounts_does_not_stop_the_wait(server):
+    """A server accepts connections before the operator's sidecar has created root's account on it."""
+    addresses = dict.fromkeys(("demo-0", "demo-1"), server.address)
+    unknown = replace(ROOT, user="not_yet_created")
+    assert appliers.ApplierWatch("demo", lambda: addresses, unknown).failures() == ""
 
 
 @pytest.mark.variation
