@@ -68,7 +68,7 @@ def build() -> WorkflowTemplate:
             "Point in time": ["until", "until-gtid", "before-gtid", "skip-gtid"],
             "New cluster": [
                 "like",
-                *(each.name for each in deploy_cluster.parameters if each.name not in ("cluster", *LAST)),
+                *(each.name for each in deploy_cluster.parameters if each.name not in ("cluster", "accept", *LAST)),
                 "clone",
             ],
         },
@@ -116,6 +116,7 @@ def creation_template(fixed: dict[str, str]) -> tuple[Steps, Container]:
     for_clone = decided | {"backup": _found("found"), "start-with": _found("servers")}
     for_copy = for_clone | {"version": _found("version"), "mycnf": _found("overrides")}
     for_deploy = {name: _found(name) for name in ("version", "servers", "mycnf", "routers", "storage")}
+    for_deploy["accept"] = ""  # The restore's own parameter of that name has other values.
     for_restore = decided | {"until": _found("until"), "grow-to": _found("final-servers"), "chosen": _found("found")}
 
     # find-backup has no condition here, because some Argo versions hang if a step reads a skipped step's output.

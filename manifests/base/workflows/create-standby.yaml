@@ -1452,6 +1452,7 @@ spec:
           - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
           - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1527,6 +1528,7 @@ spec:
           - name: profile
           - name: dry-run
           - name: ttl
+          - name: accept
           - name: request
             value: ''
           - name: can-ask
@@ -2289,6 +2291,8 @@ spec:
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
                 - name: ttl
+                  value: ''
+                - name: accept
                   value: ''
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'

@@ -105,6 +105,9 @@ spec:
       - name: ttl
         description: Time after which a new cluster is deleted without a backup, such as 4h. For an existing cluster that was created with it, the deletion is postponed until that long from now.
         value: ''
+      - name: accept
+        description: With series, a deleted cluster starts with a later series than its newest backup records. Set it if the cluster was upgraded after that backup. Otherwise its volumes are upgraded with no way back.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: deploy-cluster-steps
@@ -183,6 +186,7 @@ spec:
           - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
           - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -396,6 +400,7 @@ spec:
           - name: profile
           - name: dry-run
           - name: ttl
+          - name: accept
           - name: can-ask
             value: "false"
       outputs:
@@ -686,6 +691,8 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: ttl
                   value: '{{workflow.parameters.ttl}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: can-ask
                   value: "true"
             template: deploy-cluster-steps-plan-or-deploy-cluster-run
@@ -741,6 +748,8 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: ttl
                   value: '{{workflow.parameters.ttl}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: can-ask
                   value: "true"
             template: deploy-cluster-steps-approved-deploy-cluster-run
@@ -768,6 +777,7 @@ spec:
           - name: profile
           - name: dry-run
           - name: ttl
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -822,6 +832,8 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: ttl
                   value: '{{inputs.parameters.ttl}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster-steps-plan-or-deploy-cluster-run-slot
@@ -849,6 +861,7 @@ spec:
           - name: profile
           - name: dry-run
           - name: ttl
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -901,6 +914,8 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: ttl
                   value: '{{inputs.parameters.ttl}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster
@@ -940,6 +955,7 @@ spec:
           - name: profile
           - name: dry-run
           - name: ttl
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -994,6 +1010,8 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: ttl
                   value: '{{inputs.parameters.ttl}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster-steps-approved-deploy-cluster-run-slot
@@ -1021,6 +1039,7 @@ spec:
           - name: profile
           - name: dry-run
           - name: ttl
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -1073,6 +1092,8 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: ttl
                   value: '{{inputs.parameters.ttl}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster
@@ -1202,6 +1223,7 @@ spec:
           - profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}
           - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
           - ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}
+          - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -1276,6 +1298,8 @@ spec:
           - name: dry-run
             value: "false"
           - name: ttl
+            value: ''
+          - name: accept
             value: ''
       outputs:
         parameters:

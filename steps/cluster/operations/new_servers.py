@@ -19,6 +19,7 @@ from steps.cluster.model.unconfigured import (
     unconfigured_servers,
 )
 from steps.cluster.operations.creation.cloned_servers import ClonedServers
+from steps.cluster.operations.creation.first_volume import find_missing_first_volume
 from steps.cluster.operations.creation.old_volumes import OldVolumes, renew_operator_password
 from steps.cluster.operations.inherited_config import copy_partial_revokes, inherit_configuration
 from steps.cluster.state.topology import Topology
@@ -43,10 +44,12 @@ class JoiningServers:
         self._kube = kube
         self._credentials = credentials
         self._cloned = ClonedServers(kube, credentials)
+        self._servers = servers
         self.old = OldVolumes.of(kube, cluster, credentials, servers)
 
     def assist(self, snapshot: ClusterSnapshot) -> str:
         """Return what is still pending, or an empty string. Raise Refused if a join would lose transactions."""
+        self._require_first_volume(snapshot)
         recorded = unconfigured_servers(snapshot.cluster)
         if recorded:
             self._cloned.replace_forgotten(snapshot)
@@ -54,6 +57,14 @@ class JoiningServers:
             if pod not in self.old.pods:
                 renew_operator_password(self._kube, snapshot, pod, self._credentials)
         return self.old.adopt(snapshot)
+
+    def _require_first_volume(self, snapshot: ClusterSnapshot) -> None:
+        members = [member.pod for member in snapshot.topology.members]
+        is_waiting = any(pod not in members for pod in self.old.pods)
+        if is_waiting and (
+            gone := find_missing_first_volume(self.old.cluster, snapshot.cluster, self._servers, members)
+        ):
+            raise gone.refusal()
 
 
 def configure_server(kube: Kube, topology: Topology, pod: str, credentials: Credentials) -> None:

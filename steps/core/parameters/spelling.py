@@ -59,7 +59,7 @@ def problem(form: str, value: str) -> str:
     if form == "version" and value not in RELEASES and not re.fullmatch(r"[0-9]+(\.[0-9]+){2,3}", value):
         if re.fullmatch(r"[0-9]+\.[0-9]+", value):
             return f"specify a release of that series: {value}.N"
-        return "write three numbers, such as 9.7.4"
+        return "write three numbers, such as 9.7.4, or an LTS series, such as 9.7"
     return ""
 
 

@@ -1,7 +1,8 @@
 """Recognizes a deleted cluster by the volumes or the backups that it has left, and says how to bring it back."""
 
 import json
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from dataclasses import replace
 
 from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.status.backups import catalog_or_error
@@ -16,8 +17,9 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.data_volumes import is_claim_of
 from steps.cluster.model.resource import Cluster
+from steps.cluster.operations.creation.first_volume import find_missing_first_volume
 from steps.cluster.operations.creation.initial_data import removal_advice, will_load_initial_data
-from steps.cluster.operations.creation.old_volumes import earlier_claims
+from steps.cluster.operations.creation.old_volumes import earlier_claims, servers_for
 from steps.cluster.state.operator.sidecar import setup_failures
 from steps.core.advice import Advice, Risk, manual
 from steps.core.submission import submit
@@ -52,7 +54,9 @@ def deleted_cluster(cluster: ClusterHandle, severity: str = CRITICAL) -> list[Fi
     seen = f"there is no InnoDBCluster {cluster}, but its volumes remain (PVC {', '.join(names)})"
     catalog = catalog_or_error(cluster.name)
     backup = None if isinstance(catalog, str) else newest_backup(catalog, cluster.name, cluster.namespace, claims)
-    if backup:
+    if gone := find_missing_first_volume(cluster, None, servers_for(claims)):
+        cure = gone.advice
+    elif backup:
         reason = f"{sentence(seen)} This starts it on them, with the version and the settings in backup {backup.name}."
         cure = submit("deploy-cluster", reason, cluster=cluster.name)
     else:
@@ -89,6 +93,27 @@ def unfinished_deletion(cluster: Cluster, servers: Sequence[Object]) -> list[Fin
     command = kubectl(f"patch innodbcluster {cluster.name} -n {cluster.namespace} --type=merge -p '{patch}'")
     action = f"If that lasts for a minute, run this, which keeps the volumes, and then run check-cluster:\n{command}"
     return [Finding(CHECK, CRITICAL, seen, "it cannot be created again", advice=[manual(action, sentence(seen))])]
+
+
+def empty_group(kube: Kube, cluster: Cluster, members: Collection[str] = ()) -> list[Finding]:
+    """Report a new InnoDBCluster whose first server lacks the data that the other servers' old volumes have."""
+    if len(members) >= cluster.server_count:
+        return []
+    try:
+        gone = find_missing_first_volume(ClusterHandle(kube, cluster.name), cluster, cluster.server_count, members)
+    except Forbidden:
+        return []
+    impact = "the group has none of that data, and a rebuild would overwrite it"
+    return [Finding(CHECK, CRITICAL, str(gone), impact, advice=[gone.advice])] if gone else []
+
+
+def recreated_without_secret(kube: Kube, cluster: Cluster) -> list[Finding]:
+    """Report a new InnoDBCluster on old volumes that cannot be examined, because its root Secret is gone."""
+    if cluster.is_initialized or kube.find("secrets", cluster.root_secret):
+        return []
+    findings = empty_group(kube, cluster) or recreated_cluster(kube, cluster, [])
+    seen = f"its root Secret {cluster.root_secret} is gone"
+    return [replace(each, seen=f"{each.seen}; {seen}").in_namespace(kube.namespace) for each in findings]
 
 
 def recreated_cluster(kube: Kube, cluster: Cluster, servers: Sequence[Object]) -> list[Finding]:

@@ -32,7 +32,7 @@ from steps.core.advice import Advice, Risk
 from steps.core.submission import submit
 from steps.core.text import sentence
 from steps.orchestration.diagnosis import causes, group
-from steps.orchestration.diagnosis.deleted import recreated_cluster, unfinished_deletion
+from steps.orchestration.diagnosis.deleted import empty_group, recreated_cluster, unfinished_deletion
 from steps.orchestration.diagnosis.resources import read_resources
 
 _CONSEQUENCES = (
@@ -90,7 +90,8 @@ def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float
     cluster, credentials, namespace = snapshot.cluster, login.credentials, kube.namespace
     survey = Surveyor(ClusterHandle(kube, cluster.name, credentials)).survey()
     resources = read_resources(kube, cluster, credentials, survey)
-    recreated = recreated_cluster(kube, cluster, snapshot.servers)
+    members = [member.pod for member in snapshot.topology.members]
+    recreated = empty_group(kube, cluster, members) or recreated_cluster(kube, cluster, snapshot.servers)
     secret = [] if recreated else causes.rejected_secret(cluster, login)  # deploy-cluster also sets root's password.
     # A rejected root Secret prevents a repair only if the operator's account cannot be used either.
     blocking_secret = [] if login.is_operator else secret

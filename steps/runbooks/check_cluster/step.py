@@ -15,7 +15,7 @@ from steps.cluster.model.policy.declared import read_declarations, with_declared
 from steps.core import polling
 from steps.core.declare import option, step, target_options
 from steps.core.log import log
-from steps.orchestration.diagnosis.deleted import deleted_cluster, lost_cluster
+from steps.orchestration.diagnosis.deleted import deleted_cluster, lost_cluster, recreated_without_secret
 from steps.orchestration.inspection.examine import CheckedCluster, examine
 from steps.orchestration.inspection.outputs import NEVER, CheckClusterOutputs, log_finding, log_findings, write_reports
 from steps.orchestration.schedules.mirrors import absent_cluster
@@ -39,7 +39,10 @@ def check_cluster(namespace: str, cluster: str, fail_on: str, print_json: bool) 
     started = polling.now()
     kube = client.connect(namespace)
     handle = ClusterHandle(kube, cluster)
-    if kube.find_cluster(cluster) is None and (findings := _check_absent(handle)):
+    resource = kube.find_cluster(cluster)
+    if findings := recreated_without_secret(kube, resource) if resource else _check_absent(handle):
+        for finding in findings:
+            log_finding(cluster, finding)
         return write_reports([], fail_on, print_json, [(cluster, each) for each in findings], started=started)
     return write_reports([check_one(handle)], fail_on, print_json, started=started)
 
@@ -47,10 +50,7 @@ def check_cluster(namespace: str, cluster: str, fail_on: str, print_json: bool) 
 @short_time_limits()
 def _check_absent(cluster: ClusterHandle) -> list[Finding]:
     remains = deleted_cluster(cluster) or lost_cluster(cluster.name, cluster.namespace)
-    findings = [*remains, *_check_only_mirrors(cluster)]
-    for finding in findings:
-        log_finding(cluster.name, finding)
-    return findings
+    return [*remains, *_check_only_mirrors(cluster)]
 
 
 def _check_only_mirrors(cluster: ClusterHandle) -> list[Finding]:

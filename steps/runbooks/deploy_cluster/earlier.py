@@ -1,7 +1,7 @@
 """Completes a request from the newest backup of a deleted cluster, whose volumes the deployment will reuse."""
 
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -11,10 +11,11 @@ from steps.backups.catalog.listing import read_catalog
 from steps.backups.like import read_manifest, sized_like
 from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import kubectl
+from steps.clients.mysql.version import version_or_zero
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.time_limits import short_time_limits
 from steps.cluster.model.handle import ClusterHandle
-from steps.cluster.model.labels import BINLOGS_LABEL, CREATED_BY_ANNOTATION, MASKED_ANNOTATION
+from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL, CREATED_BY_ANNOTATION, MASKED_ANNOTATION
 from steps.cluster.model.policy.declaration import DRILLS, ENVIRONMENT, JOIN_GUARD
 from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.model.releases import version_for
@@ -26,12 +27,18 @@ from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST, ClusterReque
 from steps.cluster.model.spec.new_version import resolve_version
 from steps.cluster.model.spec.references import excessive_access, exists, missing_objects
 from steps.cluster.model.spec.source import SourceSpec
+from steps.cluster.model.version_path import upgrade_path
+from steps.cluster.operations.creation.first_volume import find_missing_first_volume
 from steps.cluster.operations.creation.initial_data import refuse_initial_data
 from steps.cluster.operations.creation.old_volumes import earlier_claims, servers_for
 from steps.cluster.operations.masked_volumes import mark_of_claims
 from steps.core.advice import manual
 from steps.core.errors import Refused, StepError
+from steps.core.submission import submit
 from steps.orchestration.diagnosis.deleted import ask_for_version, newest_backup
+
+SERIES = "series"
+"""The value of `accept` that allows a later series than that of the newest backup."""
 
 _OPERATOR_BASE_SERVER_ID = 1000
 """The operator's default, which clusters had when backups did not record the value."""
@@ -85,11 +92,14 @@ class _Record:
     is_authenticated: bool = False
 
 
-def find_earlier(cluster: ClusterHandle, existing: Cluster | None, request: ClusterRequest) -> Earlier | None:
+def find_earlier(
+    cluster: ClusterHandle, existing: Cluster | None, request: ClusterRequest, accepted: Collection[str] = ()
+) -> Earlier | None:
     """Return what the deployment takes over, or None if it does not bring back a deleted cluster.
 
     Raises:
-        Refused: The version of the volumes is unknown, the recorded spec cannot be used, or `spec.initDB` is set.
+        Refused: The first volume is gone, the version of the volumes is unknown or not the requested one, the recorded
+            spec cannot be used, or `spec.initDB` is set.
     """
     if existing and existing.is_initialized and not is_created_by_this_run(existing):
         return None
@@ -104,15 +114,21 @@ def find_earlier(cluster: ClusterHandle, existing: Cluster | None, request: Clus
         record = _Record(note=f"The backups of {cluster} cannot be read: {str(error).rstrip('.')}")
     current = with_declared(cluster.kube, existing or Cluster(metadata={"name": cluster.name}))
     defaults = {} if existing or record.source else {ENVIRONMENT: "production", DRILLS: "forbidden"}
+    if defaults and os.environ.get("S3_BUCKET"):
+        defaults[BACKUPS_LABEL] = "on"
     labels = _without({**defaults, **record.labels}, {**current.labels, **request.labels})
     request = sized_like(SourceSpec.of(existing), request) if existing else _sized(request, record.source, claims)
+    if gone := find_missing_first_volume(cluster, existing, request.servers):
+        raise gone.refusal()
     request = replace(request, join_guard=labels.get(JOIN_GUARD, request.join_guard))
     annotations = _without(record.source.annotations, current.annotations) if record.source else {}
     annotations |= _without({MASKED_ANNOTATION: mark_of_claims(claims)}, current.annotations)
     earlier = Earlier(request=request, labels=labels, annotations=annotations, warnings=[record.note])
-    if existing:
-        return _for_existing_resource(existing, earlier, record, servers_for(claims))
-    return _for_new_resource(cluster, earlier, record)
+    if existing is None:
+        return _for_new_resource(cluster, earlier, record, accepted)
+    if not exists(cluster.kube, "Secret", existing.root_secret):
+        earlier = replace(earlier, warnings=[*earlier.warnings, _new_password_warning(cluster)])
+    return _for_existing_resource(existing, earlier, record, servers_for(claims))
 
 
 def _without(recorded: Mapping[str, str], decided: Mapping[str, str]) -> dict[str, str]:
@@ -175,12 +191,13 @@ def _for_existing_resource(existing: Cluster, earlier: Earlier, record: _Record,
     return earlier
 
 
-def _for_new_resource(cluster: ClusterHandle, earlier: Earlier, record: _Record) -> Earlier:
+def _for_new_resource(cluster: ClusterHandle, earlier: Earlier, record: _Record, accepted: Collection[str]) -> Earlier:
     """Add the version, the spec and the root Secret, which only a new InnoDBCluster can take over."""
     version = resolve_version(cluster.kube, earlier.request.version or record.version, record.version)
     if not version:
         reason = f"{record.note}. Set version to the MySQL version that last ran on its volumes"
         raise Refused.because([reason], advice=[ask_for_version(cluster.name, cluster.namespace)])
+    _check_version(cluster, record.version, version, accepted)
     warnings = list(earlier.warnings)
     if record.source:
         spec, omitted = spec_for(record.source, cluster.name)
@@ -191,9 +208,35 @@ def _for_new_resource(cluster: ClusterHandle, earlier: Earlier, record: _Record)
         warnings.append(f"{cluster} gets the default spec. By default, it is a production cluster without drills")
     secret = _root_secret(cluster, record.source)
     if not secret:
-        warnings.append(f"The root Secret of {cluster} was not found, so root gets a new password")
+        warnings.append(_new_password_warning(cluster))
     request = replace(earlier.request, version=version)
     return replace(earlier, request=request, source=record.source, secret=secret, warnings=warnings)
+
+
+def _new_password_warning(cluster: ClusterHandle) -> str:
+    return f"The root Secret of {cluster} was not found, so root gets a new password"
+
+
+def _check_version(cluster: ClusterHandle, recorded: str, requested: str, accepted: Collection[str]) -> None:
+    """Refuse a version that cannot open the volumes, or that would upgrade them with no way back."""
+    if not recorded:
+        return
+    path = upgrade_path(version_or_zero(recorded), version_or_zero(requested))
+    # The cluster may have been upgraded several times since its backup.
+    is_accepted = SERIES in accepted and path.target > path.current
+    is_reversible = not path.refused and path.current.series == path.target.series
+    if is_accepted or is_reversible:
+        return
+    seen = f"the newest backup of {cluster} is from MySQL {recorded}"
+    if path.target < path.current:
+        reason = f"{seen}, and {requested} cannot open its volumes: omit version"
+    else:
+        reason = (
+            f"{seen}, and {requested} would upgrade its volumes with no way back: omit version, and run "
+            f"upgrade-cluster later. If {requested} has already run on them, set accept={SERIES}"
+        )
+    same = submit("deploy-cluster", f"This starts {cluster} on its volumes with {recorded}.", cluster=cluster.name)
+    raise Refused.because([reason], advice=[same])
 
 
 def _check_spec(cluster: ClusterHandle, spec: dict[str, Any], *, is_authenticated: bool) -> None:

@@ -26,7 +26,13 @@ from steps.cluster.model.spec import options as spec_options
 from steps.cluster.model.spec.amounts import differences, parse_cpu, parse_memory, resized
 from steps.cluster.model.spec.build import describe_size
 from steps.cluster.model.spec.containers import server_memory
-from steps.cluster.model.spec.creation import create_cluster, creation_warnings, is_created_by_this_run, plan_cluster
+from steps.cluster.model.spec.creation import (
+    create_cluster,
+    creation_warnings,
+    ensure_root_secret,
+    is_created_by_this_run,
+    plan_cluster,
+)
 from steps.cluster.model.spec.innodbcluster import (
     DEFAULT_REQUEST,
     KEEP,
@@ -71,7 +77,7 @@ from steps.core.polling import now, poll_until
 from steps.core.text import counted, sentence
 from steps.orchestration.frame.change import Change
 from steps.orchestration.frame.plan import Plan
-from steps.runbooks.deploy_cluster.earlier import Earlier, find_earlier
+from steps.runbooks.deploy_cluster.earlier import SERIES, Earlier, find_earlier
 from steps.runbooks.deploy_cluster.expired import refuse_late_postponement
 from steps.runbooks.deploy_cluster.runbook import RUNBOOK
 from steps.runbooks.deploy_cluster.safeguards import new_labels, refuse_drills_from_event, start_protection
@@ -150,6 +156,12 @@ class DeployOptions(TargetOptions):
     profile: str | None = option_field(spec_options.profile)
     dry_run: bool = option_field(shared.dry_run)
     ttl: str | None = option_field(ttl_option)
+    accept: str | None = option_field(
+        type=shared.finding_names(SERIES),
+        default=None,
+        help="With series, a deleted cluster starts with a later series than its newest backup records. Set it if the "
+        "cluster was upgraded after that backup. Otherwise its volumes are upgraded with no way back.",
+    )
 
     @property
     def has_size(self) -> bool:
@@ -220,7 +232,8 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
         started = now()
         existing = self.handle.find()
         request = self.options.request(existing)
-        earlier = None if self._is_part_of_restore else find_earlier(self.handle, existing, request)
+        accepted = shared.accepted_findings(self.options.accept, [SERIES])
+        earlier = None if self._is_part_of_restore else find_earlier(self.handle, existing, request, accepted)
         request = _guarded_if_new(self.handle, existing, earlier.request if earlier else request)
         servers = request.servers
         leftover = leftover_claims(self.handle, servers)
@@ -348,7 +361,9 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
         if self.result.change == "created" and not (found.earlier or self._is_part_of_restore):
             start_protection(self.kube, with_declared(self.kube, self.resource))
         size = f"{counted(found.request.servers, 'server')} and {counted(found.request.routers, 'Router')}"
-        summary = f"The cluster {self.cluster} {_EFFECTS[self.result.change]}, and is ready with {size}."
+        is_recovered = self.old.adopted and self.result.change == "unchanged"
+        effect = "was started on its old volumes" if is_recovered else _EFFECTS[self.result.change]
+        summary = f"The cluster {self.cluster} {effect}, and is ready with {size}."
         if self.result.change == "created":
             summary += f" It runs MySQL {self.resource.version}."
         if server_memory(self.resource.spec):
@@ -409,6 +424,8 @@ def create_or_update(cluster: ClusterHandle, request: ClusterRequest, earlier: E
         log("cluster-created", cluster=cluster.name, servers=request.servers, routers=request.routers)
         return "created"
     difference = _allowed_difference(cluster.kube, existing, request, earlier)
+    if earlier:
+        ensure_root_secret(cluster.kube, existing)
     for note in difference.notes:
         log("difference-ignored", cluster=cluster.name, what=note)
     is_new = is_created_by_this_run(existing)

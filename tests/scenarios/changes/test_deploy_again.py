@@ -160,3 +160,33 @@ def test_diverged_volumes_are_refused_until_one_is_deleted(platform: Platform, d
     kube.delete("pods", f"{NAME}-1")
     platform.succeeds("deploy-cluster", **SMALL)
     assert all(3 in found and 4 not in found for found in rows(platform))
+
+
+@pytest.mark.soak
+def test_data_is_kept_if_a_sync_starts_the_group_on_an_empty_volume(platform: Platform, deployed: None) -> None:
+    kube, before = platform.kube, rows(platform)
+    first, second = (f"datadir-{NAME}-{ordinal}" for ordinal in range(2))
+
+    def delete_claim(claim):
+        kube.delete("persistentvolumeclaims", claim)
+        wait_for(lambda: not kube.find("persistentvolumeclaims", claim), f"{claim} to be deleted")
+
+    delete(kube)
+    delete_claim(first)
+    kube.create("innodbclusters", new_cluster(NAME, ClusterRequest(2, 1)))
+    wait_for(lambda: kube.cluster(NAME).is_initialized, "the empty group")
+    advice = platform.run("check-cluster", cluster=NAME).next[0]
+    assert f"Move the volume of {second} to the claim {first}" in advice["manual"]
+    refused = platform.run("deploy-cluster", **SMALL)
+    assert refused.phase == "Failed" and refused.next[0]["manual"] == advice["manual"]
+
+    # The local platform has no PersistentVolumes, so the folder of the claim is moved.
+    delete(kube)
+    delete_claim(first)
+    volumes = platform.home / "volumes" / platform.namespace
+    (volumes / second).rename(volumes / first)
+    claim = kube.get("persistentvolumeclaims", second)
+    kube.create("persistentvolumeclaims", {**claim, "metadata": {"name": first, "labels": claim["metadata"]["labels"]}})
+    delete_claim(second)
+    platform.succeeds("deploy-cluster", version=INSTALLED, **SMALL)
+    assert rows(platform) == before

@@ -42,6 +42,12 @@ def tag_of(image: str) -> str:
     return match[0] if match else ""
 
 
+def recorded_tag(kube: Kube) -> str:
+    """Return the setting with the operator's tag, which may also be written as a whole image."""
+    setting = read_setting(kube, OPERATOR_SETTING)
+    return tag_of(setting) or setting.removeprefix("v")
+
+
 @dataclass(frozen=True)
 class Operator:
     """The detected version of the operator.
@@ -81,7 +87,7 @@ def _newest(operators: Sequence[Operator]) -> Operator | None:
 
 def _recorded(kube: Kube) -> Iterator[Operator]:
     """The installer finds the operator by its image, and therefore under any name."""
-    tag = read_setting(kube, OPERATOR_SETTING)
+    tag = recorded_tag(kube)
     if limit_of(tag):
         yield Operator(tag, f"{OPERATOR_SETTING} in ConfigMap {SETTINGS}")
 

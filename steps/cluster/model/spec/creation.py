@@ -36,7 +36,7 @@ from steps.cluster.model.spec.innodbcluster import (
     pod_name,
     root_secret,
 )
-from steps.cluster.model.spec.new_version import default_version, resolve_version
+from steps.cluster.model.spec.new_version import default_version, operator_warning, resolve_version
 from steps.cluster.model.spec.profiles import PROFILES, Profiles, read_profiles
 from steps.cluster.model.spec.references import exists, missing_objects
 from steps.cluster.model.spec.source import SourceSpec
@@ -147,8 +147,7 @@ def _memory_limit(resource: Cluster) -> int:
 
 def creation_warnings(kube: Kube, resource: Cluster, source: SourceSpec | None = None) -> Iterator[str]:
     """Yield the possible problems of a planned cluster that do not cause a refusal."""
-    if warning := innovation_warning(resource.version):
-        yield warning
+    yield from filter(None, [innovation_warning(resource.version), operator_warning(kube, resource.version)])
     storage_class = class_in_spec(resource)
     if storage_class and storage_class not in working_classes(kube.all("persistentvolumeclaims")):
         yield (
@@ -177,10 +176,17 @@ def create_cluster(kube: Kube, resource: Cluster) -> Cluster:
     """Create a planned InnoDBCluster, and its root Secret unless that exists."""
     if run := os.environ.get("TIPHYS_WORKFLOW"):
         resource["metadata"].setdefault("annotations", {})[CREATED_BY_ANNOTATION] = run
-    if kube.find("secrets", resource.root_secret) is None:
-        kube.create("secrets", root_secret(resource.name, new_password()))
-        log("secret-created", secret=resource.root_secret)
+    ensure_root_secret(kube, resource)
     return Cluster(kube.create(CLUSTERS, resource))
+
+
+def ensure_root_secret(kube: Kube, resource: Cluster) -> None:
+    """Create the root Secret with a new password, unless it exists."""
+    if kube.find("secrets", resource.root_secret) is None:
+        secret = root_secret(resource.name, new_password())
+        secret["metadata"]["name"] = resource.root_secret
+        kube.create("secrets", secret)
+        log("secret-created", secret=resource.root_secret)
 
 
 def is_created_by_this_run(existing: Cluster) -> bool:

@@ -32,4 +32,4 @@ def removal_advice(cluster: Cluster) -> Advice:
 
 
 def _danger(cluster: Cluster) -> str:
-    return f"{cluster.name} has spec.initDB, with which the operator would replace the data on its old volumes"
+    return f"with spec.initDB, the operator would replace the data on the old volumes of {cluster.name}"

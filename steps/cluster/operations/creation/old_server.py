@@ -121,7 +121,7 @@ class OldServer:
     def subtract(self, pairs: Sequence[tuple[str, str]]) -> list[str]:
         """Return, for each pair of GTID sets, the transactions that are in the first set but not in the second."""
         expressions = ", ".join(f"GTID_SUBTRACT({literal(first)}, {literal(second)})" for first, second in pairs)
-        return self.run(f"SELECT {expressions}")[0]
+        return [gtids.replace("\\n", "") for gtids in self.run(f"SELECT {expressions}")[0]]
 
     def set_password(self, credentials: Credentials) -> None:
         """Set an account's password to the one in `credentials`."""

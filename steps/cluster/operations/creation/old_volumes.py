@@ -48,7 +48,7 @@ def leftover_claims(cluster: ClusterHandle, servers: int) -> list[str]:
     """Return the existing volume claims that a new cluster would reuse, because StatefulSets match claims by name."""
     if cluster.find() is not None:
         return []
-    return [name_of(claim) for claim in _claims(cluster, servers)]
+    return [name_of(claim) for claim in data_claims(cluster, servers)]
 
 
 def unused_claims(cluster: ClusterHandle, servers: int) -> list[str]:
@@ -59,7 +59,7 @@ def unused_claims(cluster: ClusterHandle, servers: int) -> list[str]:
 
 def earlier_claims(cluster: ClusterHandle, existing: Cluster | None) -> list[Object]:
     """Return a cluster's claims that are older than its InnoDBCluster, or all of them if that does not exist."""
-    claims = _claims(cluster, MOST_SERVERS)
+    claims = data_claims(cluster, MOST_SERVERS)
     if existing is None:
         return claims
     created = existing["metadata"]["creationTimestamp"]
@@ -85,7 +85,7 @@ def kept_claims(kube: Kube, cluster: Cluster) -> list[str]:
     used = {claim_name(cluster.name, ordinal) for ordinal in range(cluster.server_count)}
     return [
         name_of(claim)
-        for claim in _claims(ClusterHandle(kube, cluster.name), MOST_SERVERS)
+        for claim in data_claims(ClusterHandle(kube, cluster.name), MOST_SERVERS)
         if name_of(claim) not in used
     ]
 
@@ -102,9 +102,9 @@ def clusters_with_claims(kube: Kube) -> set[str]:
 def describe_old_data(cluster: str, claims: Sequence[str]) -> str:
     """Return the warning that a new cluster starts with old data, with instructions for getting an empty cluster."""
     return (
-        f"{cluster} reuses the data of an earlier cluster with this name (PVC {', '.join(claims)}), including its "
-        "schemas, users and settings. To get an empty cluster, delete the InnoDBCluster and these claims, then "
-        "deploy it again"
+        f"the cluster {cluster} reuses the data of an earlier cluster with this name (PVC {', '.join(claims)}), "
+        "including its schemas, users and settings. If you wanted an empty cluster, delete the InnoDBCluster and these "
+        "claims, then deploy it again"
     )
 
 
@@ -113,7 +113,7 @@ def claim_of(pod: str) -> str:
     return claim_name(cluster, int(ordinal))
 
 
-def _claims(cluster: ClusterHandle, servers: int) -> list[Object]:
+def data_claims(cluster: ClusterHandle, servers: int) -> list[Object]:
     """Return the volume claims of a cluster's servers, without those that are empty or being deleted."""
     names = {claim_name(cluster.name, ordinal) for ordinal in range(servers)}
     claims = [claim for claim in cluster.kube.all("persistentvolumeclaims") if name_of(claim) in names]
@@ -155,8 +155,8 @@ def refusal(
     return Refused(
         f"The volumes contain different data: {'; '.join(differences)}. {why}The operator "
         f"would clone {source} over {', '.join(overwritten)}, so it was not given access. Save the data that would "
-        f"be lost: kubectl exec {option} {overwritten[0]} -c mysql -- mysqldump --user={USER} --all-databases. Then "
-        f"delete the volume: {'; '.join(delete_commands)}. Then run this step again."
+        f"be lost: kubectl exec {option} {overwritten[0]} -c mysql -- mysqldump --user={USER} --all-databases > "
+        f"{overwritten[0]}.sql. Then delete the volume: {'; '.join(delete_commands)}. Then run this step again."
     )
 
 

@@ -4,7 +4,7 @@ import json
 import shlex
 import subprocess
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -12,10 +12,13 @@ from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import CLUSTER_LABEL
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL
 from steps.cluster.model.policy.declaration import BACKUP_SCHEDULE, DRILLS, ENVIRONMENT, JOIN_GUARD, PROTECTED
+from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.model.spec.source import SourceSpec
+from steps.cluster.operations.creation.first_volume import find_missing_first_volume
 from steps.core.advice import Risk, take_offered
 from steps.core.errors import FoundCritical, Refused
 from steps.orchestration.manifest import run_manifest
@@ -61,9 +64,9 @@ def add(kube, kind, name, **fields):
     return kube.create(f"{kind.lower()}s", {"apiVersion": "v1", "kind": kind, "metadata": metadata, **fields})
 
 
-def add_claims(kube, count, volume="bound"):
+def add_claims(kube, count, volume="bound", first=0):
     spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "9Gi"}}, "volumeName": volume}
-    for ordinal in range(count):
+    for ordinal in range(first, count):
         add(kube, "PersistentVolumeClaim", f"datadir-shop-{ordinal}", spec=spec)
 
 
@@ -167,6 +170,67 @@ def test_unusable_spec_is_refused(kube, bucket, spec, reason):
     with pytest.raises(Refused, match=reason):
         deploy(kube)
     assert not kube.clusters()
+
+
+@pytest.mark.parametrize(
+    ("recorded", "parameters", "reason"),
+    [
+        ("8.4.2", {"version": "9.7"}, "no way back"),
+        ("8.4.2", {"version": "9.7.4"}, "no way back"),
+        ("9.7.4", {"version": "8.4", "accept": "series"}, "cannot open"),
+        ("8.0.40", {"version": "8.0.39"}, "cannot open"),
+    ],
+)
+def test_another_series_than_the_backups_is_refused(kube, bucket, recorded, parameters, reason):
+    add_claims(kube, 1)
+    back_up(bucket, shop(version=recorded), serverVersion=recorded)
+    with pytest.raises(Refused, match=reason) as refused:
+        deploy(kube, **parameters)
+    assert not kube.clusters()
+    assert deploy(kube, **refused.value.advice[0].parameters).version == recorded
+
+
+def test_upgrade_after_the_backup_can_be_stated(kube, bucket):
+    add_claims(kube, 1)
+    back_up(bucket, shop())
+    assert deploy(kube, version="9.7.4", accept="series").version == "9.7.4"
+
+
+def test_cluster_without_a_backup_gets_scheduled_backups(kube):
+    add_claims(kube, 1)
+    assert deploy(kube, version="9.7.4").labels[BACKUPS_LABEL] == "on"
+
+
+def test_nothing_is_created_without_the_first_volume(kube, bucket):
+    add_claims(kube, 3, first=1)
+    back_up(bucket, shop())
+    with pytest.raises(Refused, match="data of shop is on PVC datadir-shop-1, datadir-shop-2") as refused:
+        deploy(kube)
+    assert not kube.clusters()
+    assert check()[0].manual == refused.value.advice[0].manual
+
+
+@pytest.mark.parametrize(
+    ("is_rebuilt", "members", "is_missing"),
+    [(False, ["shop-0"], True), (False, ["shop-0", "shop-1"], False), (False, [], False), (True, ["shop-0"], False)],
+)
+def test_running_group_lacks_the_old_data_only_if_it_began_on_a_new_volume(kube, is_rebuilt, members, is_missing):
+    add_claims(kube, 3, first=1)
+    next_second()
+    cluster = Cluster(kube.create("innodbclusters", shop()))
+    add_claims(kube, 1)
+    group_created = datetime.now(UTC) + timedelta(minutes=-1 if is_rebuilt else 1)
+    cluster["status"] = {"createTime": group_created.strftime("%Y-%m-%dT%H:%M:%SZ")}
+    assert bool(find_missing_first_volume(ClusterHandle(kube, "shop"), cluster, 3, members)) is is_missing
+
+
+def test_sync_without_the_root_secret_gets_advice_that_creates_it(kube):
+    add_claims(kube, 5)
+    next_second()
+    kube.create("innodbclusters", shop(secretName="gone"))
+    cure = check()[0]
+    deploy(kube, cluster=cure.parameters["cluster"])
+    assert cure.runbook == "deploy-cluster" and kube.secret("gone")["rootPassword"]
 
 
 def test_claim_that_was_never_bound_is_not_an_old_volume(kube):

@@ -1453,6 +1453,7 @@ spec:
           - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
           - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1528,6 +1529,7 @@ spec:
           - name: profile
           - name: dry-run
           - name: ttl
+          - name: accept
           - name: request
             value: ''
           - name: can-ask
@@ -2290,6 +2292,8 @@ spec:
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
                 - name: ttl
+                  value: ''
+                - name: accept
                   value: ''
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'

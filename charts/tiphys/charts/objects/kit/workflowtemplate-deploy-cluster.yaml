@@ -106,6 +106,9 @@ spec:
       - name: ttl
         description: Time after which a new cluster is deleted without a backup, such as 4h. For an existing cluster that was created with it, the deletion is postponed until that long from now.
         value: ''
+      - name: accept
+        description: With series, a deleted cluster starts with a later series than its newest backup records. Set it if the cluster was upgraded after that backup. Otherwise its volumes are upgraded with no way back.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: deploy-cluster-steps
@@ -184,6 +187,7 @@ spec:
           - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
           - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -397,6 +401,7 @@ spec:
           - name: profile
           - name: dry-run
           - name: ttl
+          - name: accept
           - name: can-ask
             value: "false"
       outputs:
@@ -687,6 +692,8 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: ttl
                   value: '{{workflow.parameters.ttl}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: can-ask
                   value: "true"
             template: deploy-cluster-steps-plan-or-deploy-cluster-run
@@ -742,6 +749,8 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: ttl
                   value: '{{workflow.parameters.ttl}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: can-ask
                   value: "true"
             template: deploy-cluster-steps-approved-deploy-cluster-run
@@ -769,6 +778,7 @@ spec:
           - name: profile
           - name: dry-run
           - name: ttl
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -823,6 +833,8 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: ttl
                   value: '{{inputs.parameters.ttl}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster-steps-plan-or-deploy-cluster-run-slot
@@ -850,6 +862,7 @@ spec:
           - name: profile
           - name: dry-run
           - name: ttl
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -902,6 +915,8 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: ttl
                   value: '{{inputs.parameters.ttl}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster
@@ -941,6 +956,7 @@ spec:
           - name: profile
           - name: dry-run
           - name: ttl
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -995,6 +1011,8 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: ttl
                   value: '{{inputs.parameters.ttl}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster-steps-approved-deploy-cluster-run-slot
@@ -1022,6 +1040,7 @@ spec:
           - name: profile
           - name: dry-run
           - name: ttl
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -1074,6 +1093,8 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: ttl
                   value: '{{inputs.parameters.ttl}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster
@@ -1203,6 +1224,7 @@ spec:
           - profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}
           - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
           - ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}
+          - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -1277,6 +1299,8 @@ spec:
           - name: dry-run
             value: "false"
           - name: ttl
+            value: ''
+          - name: accept
             value: ''
       outputs:
         parameters:

@@ -1256,6 +1256,7 @@ spec:
           - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
           - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1331,6 +1332,7 @@ spec:
           - name: profile
           - name: dry-run
           - name: ttl
+          - name: accept
           - name: request
             value: ''
           - name: can-ask
@@ -2339,6 +2341,8 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: ttl
                   value: '{{workflow.parameters.ttl}}'
+                - name: accept
+                  value: ''
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: deploy-cluster

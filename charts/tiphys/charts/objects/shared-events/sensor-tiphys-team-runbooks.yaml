@@ -175,7 +175,7 @@ spec:
             if value == series then return nil end
             end
             if value:find("^%d+%.%d+$") then return "name a release of that series: " .. value .. ".N" end
-            return "write three numbers, such as 9.7.4"
+            return "write three numbers, such as 9.7.4, or an LTS series, such as 9.7"
             end
             end
             local function check_characters(rule, value)
