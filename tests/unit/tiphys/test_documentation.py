@@ -230,7 +230,7 @@ def test_examples_pass_valid_parameters_to_their_runbook(page: Path) -> None:
 
 
 ON_THE_LOCAL_PLATFORM = {"quickstart.md", "local-platform.md"}
-WITHOUT_NAMESPACE = re.compile(r"kubectl (cordon|drain|apply -k)|-n argo")
+WITHOUT_NAMESPACE = re.compile(r"kubectl (cordon|drain|apply -k|patch pv )|-n argo")
 
 
 def test_examples_for_a_real_cluster_use_the_same_namespace_and_cluster():
