@@ -2,10 +2,10 @@
 
 import os
 import pwd
+import signal
 import sys
 import time
 from collections.abc import Sequence
-from contextlib import ExitStack
 
 from steps.clients.kube.api import Object
 from tiphys.local.api.objects import condition
@@ -158,33 +158,37 @@ def _wait_and_configure(socket: str, root: Account, admin: Account, recovery: Ac
             time.sleep(0.2)
 
 
-def _set_up(kube: PodsKube, pod: Object, socket: str, sessions: ExitStack) -> None:
+def _set_up(kube: PodsKube, pod: Object, socket: str) -> Session | None:
+    """Configure the server, and return the session that stays open, if there is one."""
     name, cluster = pod["metadata"]["name"], pod["metadata"]["labels"][names.LABEL_CLUSTER]
     root = root_account(kube.secret(kube.cluster(cluster)["spec"]["secretName"]))
     private = kube.secret(f"{cluster}-privsecrets")
     admin = account(private, "clusterAdminUsername", "clusterAdminPassword")
     recovery = account(private, "recoveryUsername", "recoveryPassword")
     outcome = _wait_and_configure(socket, root, admin, recovery)
+    left_open = None
     if outcome != EARLIER_DATA and _load_dump(kube, name, root, admin, recovery):
         # After a clone, Oracle's sidecar ends the setup as root, and never closes that session.
-        left_open = sessions.enter_context(Session(root.user, root.password, socket=socket, program="mysqlsh"))
+        left_open = Session(root.user, root.password, socket=socket, program="mysqlsh")
         left_open.run("SET sql_log_bin=1")
     kube.set_condition(name, names.GATE_CONFIGURED, True, "Configured")
     log_event("configured", found=outcome)
+    return left_open
 
 
 def main(argv: Sequence[str] | None = None) -> int:
     arguments = options("sidecar", argv, "socket")
     kube = connect(arguments.home, arguments.namespace)
     pod = kube.get("pods", arguments.pod)
-    with ExitStack() as sessions:
-        try:
-            if condition(pod, names.GATE_CONFIGURED).get("status") != "True":
-                _set_up(kube, pod, arguments.socket, sessions)
-        except SqlError as error:
-            print(f"The setup failed: MySQL Error ({error.errno}): {error.msg}", file=sys.stderr)
-            return 1
-        sleep_forever()
+    is_configured = condition(pod, names.GATE_CONFIGURED).get("status") == "True"
+    try:
+        left_open = None if is_configured else _set_up(kube, pod, arguments.socket)
+    except SqlError as error:
+        print(f"The setup failed: MySQL Error ({error.errno}): {error.msg}", file=sys.stderr)
+        return 1
+    if left_open:
+        signal.pause()  # Replacing this process would close the session.
+    sleep_forever()
     return 0
 
 
