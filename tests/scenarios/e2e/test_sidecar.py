@@ -1,7 +1,10 @@
 """The operator's sidecar leaves a session after a clone, and keeps exiting if it cannot set up its server."""
 
+from contextlib import suppress
+
 import pytest
 
+from steps.clients.kube.errors import NotFound
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
 from tests.help.mysql.releases import INSTALLED
 from tests.help.scenarios.operator_states import assert_state_as_recorded
@@ -43,4 +46,7 @@ def test_failing_sidecar_ends_the_deployment(platform, version):
         checked = platform.run("check-cluster", cluster=name)
         assert f"the sidecar of {name}-0 keeps exiting" in " ".join(platform.logs(checked).split())
     finally:
+        kube.delete("innodbclusters", name)
+        with suppress(NotFound):  # Operator 9.3 and the stand-in keep a cluster that never started until this is gone.
+            kube.delete("statefulsets", name)
         cluster.delete()

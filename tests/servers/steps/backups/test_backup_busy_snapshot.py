@@ -226,6 +226,8 @@ def increment(server):
 
 @pytest.mark.variation
 def test_secondary_that_is_elected_during_a_hold_loses_no_transaction(group, start, monkeypatch):
+    with closing(group[1].connect(read_timeout=210)) as secondary:  # Earlier tests may have left a backlog.
+        assert wait_for_gtids(secondary, increment(group[0]), 200)
     held = []
 
     def hold_and_elect(control, hold):
