@@ -13,6 +13,7 @@ from steps.cluster.model.spec.innodbcluster import claim_name, pod_name
 from steps.cluster.operations.creation.old_volumes import data_claims
 from steps.core.advice import Advice, manual
 from steps.core.errors import Refused
+from steps.core.text import sentence
 
 
 @dataclass(frozen=True)
@@ -24,21 +25,21 @@ class MissingFirstVolume:
 
     def __str__(self) -> str:
         return (
-            f"the data of {self.cluster} is on PVC {', '.join(self.claims)}, but the operator starts the group on "
+            f"the earlier data of {self.cluster} is on PVC {', '.join(self.claims)}, but the operator starts the group on "
             f"{pod_name(self.cluster, 0)}, whose old volume is gone"
         )
 
     @property
     def advice(self) -> Advice:
         action = (
-            f"Keep these claims, and rebuild no member. Move the volume of {self.claims[0]} to the claim "
-            f"{claim_name(self.cluster, 0)}, as docs/restore.md#the-first-volume-is-gone describes. Then run "
-            "check-cluster."
+            f"To keep that data, rebuild no member. Move the volume of {self.claims[0]} to the claim "
+            f"{claim_name(self.cluster, 0)}, as docs/restore.md#the-first-volume-is-gone describes. Only if you do not "
+            "need that data, delete these claims and their pods instead. Then run check-cluster."
         )
-        return manual(action, f"The group of {self.cluster} would be empty.")
+        return manual(action, sentence(str(self)))
 
     def refusal(self) -> Refused:
-        return Refused.because([str(self)], advice=[self.advice])
+        return Refused(sentence(str(self)), advice=[self.advice])
 
 
 def find_missing_first_volume(

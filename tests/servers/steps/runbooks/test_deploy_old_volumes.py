@@ -266,6 +266,7 @@ def test_scale_cluster_adopts_a_server_added_on_an_old_volume(monkeypatch: pytes
         for n, created in enumerate(["2026-02-01T00:00:00Z", "2026-01-01T00:00:00Z"])
     ]
     found = Cluster(metadata={"name": "demo", "creationTimestamp": "2026-02-01T00:00:00Z"}, spec={"instances": 1})
+    found["status"] = {"createTime": "2026-02-01T00:01:00Z"}
     kube = SimpleNamespace(
         namespace="x", patch_cluster=lambda *_, **__: None, all=lambda _: claims, cluster=lambda _: found
     )
