@@ -25,8 +25,8 @@ class MissingFirstVolume:
 
     def __str__(self) -> str:
         return (
-            f"the earlier data of {self.cluster} is on PVC {', '.join(self.claims)}, but the operator starts the group on "
-            f"{pod_name(self.cluster, 0)}, whose old volume is gone"
+            f"the earlier data of {self.cluster} is on PVC {', '.join(self.claims)}, but the operator starts the "
+            f"group on {pod_name(self.cluster, 0)}, whose old volume is gone"
         )
 
     @property
