@@ -55,7 +55,7 @@ def deleted_cluster(cluster: ClusterHandle, severity: str = CRITICAL) -> list[Fi
     catalog = catalog_or_error(cluster.name)
     backup = None if isinstance(catalog, str) else newest_backup(catalog, cluster.name, cluster.namespace, claims)
     if gone := find_missing_first_volume(cluster, None, servers_for(claims)):
-        cure = gone.advice
+        cure = gone.move_volume
     elif backup:
         reason = f"{sentence(seen)} This starts it on them, with the version and the settings in backup {backup.name}."
         cure = submit("deploy-cluster", reason, cluster=cluster.name)
@@ -103,8 +103,10 @@ def empty_group(kube: Kube, cluster: Cluster, members: Collection[str] = ()) -> 
         gone = find_missing_first_volume(ClusterHandle(kube, cluster.name), cluster, cluster.server_count, members)
     except Forbidden:
         return []
+    if gone is None:
+        return []
     impact = "the group has none of that data, and a rebuild would overwrite it"
-    return [Finding(CHECK, CRITICAL, str(gone), impact, advice=[gone.advice])] if gone else []
+    return [Finding(CHECK, CRITICAL, str(gone), impact, advice=[gone.move_volume, gone.delete_volumes])]
 
 
 def recreated_without_secret(kube: Kube, cluster: Cluster) -> list[Finding]:

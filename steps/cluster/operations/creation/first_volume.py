@@ -11,7 +11,7 @@ from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import claim_name, pod_name
 from steps.cluster.operations.creation.old_volumes import data_claims
-from steps.core.advice import Advice, manual
+from steps.core.advice import Advice, Risk, manual
 from steps.core.errors import Refused
 from steps.core.text import sentence
 
@@ -20,26 +20,32 @@ from steps.core.text import sentence
 class MissingFirstVolume:
     """`claims` have the data of an earlier cluster, but the volume of its pod 0 is gone."""
 
-    cluster: str
+    cluster: ClusterHandle
     claims: Sequence[str]
 
     def __str__(self) -> str:
         return (
             f"the earlier data of {self.cluster} is on PVC {', '.join(self.claims)}, but the operator starts the "
-            f"group on {pod_name(self.cluster, 0)}, whose old volume is gone"
+            f"group on {pod_name(self.cluster.name, 0)}, whose old volume is gone"
         )
 
     @property
-    def advice(self) -> Advice:
+    def move_volume(self) -> Advice:
         action = (
             f"To keep that data, rebuild no member. Move the volume of {self.claims[0]} to the claim "
-            f"{claim_name(self.cluster, 0)}, as docs/restore.md#the-first-volume-is-gone describes. Only if you do not "
-            "need that data, delete these claims and their pods instead. Then run check-cluster."
+            f"{claim_name(self.cluster.name, 0)}, as docs/restore.md#the-first-volume-is-gone describes. "
+            "Then run check-cluster."
         )
         return manual(action, sentence(str(self)))
 
+    @property
+    def delete_volumes(self) -> Advice:
+        action = "Only if you do not need that data, delete these claims and their pods. Then run check-cluster."
+        reason = f"Deleting PVC {', '.join(self.claims)} destroys the earlier data of {self.cluster}."
+        return manual(action, reason, Risk.DATA_LOSS)
+
     def refusal(self) -> Refused:
-        return Refused(sentence(str(self)), advice=[self.advice])
+        return Refused(sentence(str(self)), advice=[self.move_volume, self.delete_volumes])
 
 
 def find_missing_first_volume(
@@ -63,4 +69,4 @@ def find_missing_first_volume(
         has_old_member = any(pod_name(cluster, number) in members for number in old)
         if not has_started_group or has_old_member or pod_name(cluster, 0) not in members:
             return None
-    return MissingFirstVolume(cluster, [claim_name(cluster, number) for number in old])
+    return MissingFirstVolume(handle, [claim_name(cluster, number) for number in old])

@@ -208,6 +208,10 @@ def test_nothing_is_created_without_the_first_volume(kube, bucket):
         deploy(kube)
     assert not kube.clusters()
     assert check()[0].manual == refused.value.advice[0].manual
+    assert [(each.risk, "delete" in each.manual) for each in refused.value.advice] == [
+        ("none", False),
+        ("data-loss", True),
+    ]
 
 
 @pytest.mark.parametrize(
