@@ -6,7 +6,6 @@ from typing import Any
 import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.handle import ClusterHandle
@@ -102,7 +101,7 @@ def test_group_that_was_started_without_the_operator_is_taken_over(platform: Pla
     kube.create("innodbclusters", new_cluster(NAME, ClusterRequest(2, 1)))
     wait_for(lambda: len(topology(platform, NAME).views) == 2, "the servers to start")
     wait_for(lambda: all(map(is_configured, kube.servers(NAME))), "the sidecars to skip the setup")
-    executed = {server: GtidSet.parse(server.state()[0]) for server in (first, second)}
+    executed = {server: server.state()[0] for server in (first, second)}
     seed = first if executed[first].contains(executed[second]) else second
     bootstrap = "SET GLOBAL group_replication_bootstrap_group"
     # On the local platform, the stored password of the recovery channel is not valid in a new InnoDBCluster.

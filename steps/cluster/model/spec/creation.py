@@ -183,9 +183,7 @@ def create_cluster(kube: Kube, resource: Cluster) -> Cluster:
 def ensure_root_secret(kube: Kube, resource: Cluster) -> None:
     """Create the root Secret with a new password, unless it exists."""
     if kube.find("secrets", resource.root_secret) is None:
-        secret = root_secret(resource.name, new_password())
-        secret["metadata"]["name"] = resource.root_secret
-        kube.create("secrets", secret)
+        kube.create("secrets", root_secret(resource.name, new_password(), resource.root_secret))
         log("secret-created", secret=resource.root_secret)
 
 

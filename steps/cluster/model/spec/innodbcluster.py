@@ -143,12 +143,12 @@ def my_cnf(settings: str) -> str:
     return "\n".join(["[mysqld]", *lines, ""]) if lines else ""
 
 
-def root_secret(cluster: str, password: str) -> Object:
+def root_secret(cluster: str, password: str, name: str = "") -> Object:
     """Return the Secret from which the operator reads the administrator's credentials."""
     return {
         "apiVersion": "v1",
         "kind": "Secret",
-        "metadata": {"name": secret_name(cluster), "labels": {"app.kubernetes.io/part-of": "tiphys"}},
+        "metadata": {"name": name or secret_name(cluster), "labels": {"app.kubernetes.io/part-of": "tiphys"}},
         "type": "Opaque",
         "stringData": {"rootUser": "root", "rootHost": "%", "rootPassword": password},
     }

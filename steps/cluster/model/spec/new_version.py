@@ -25,7 +25,7 @@ def resolve_version(kube: Kube, requested: str, *in_use: str) -> str:
 
 def operator_warning(kube: Kube, version: str) -> str:
     """Return a warning if the operator seems to reject a version. It may have been upgraded, so this is not certain."""
-    limit = _operator_limit(kube)
+    limit = _operator_limit(kube, operator.recorded_tag(kube))
     if limit is None or version_or_zero(version) <= limit:
         return ""
     return (
@@ -49,14 +49,14 @@ def _checked_limit(kube: Kube) -> Version | None:
     if tag and operator.limit_of(tag) is None:
         cure = "Set it to the tag of the operator's image, such as 26.10.0-2.3.2."
         raise BadParameters(f"{OPERATOR_SETTING} in ConfigMap {SETTINGS} is {tag[:40]!r}. {cure}")
-    return _operator_limit(kube)
+    return _operator_limit(kube, tag)
 
 
-def _operator_limit(kube: Kube) -> Version | None:
+def _operator_limit(kube: Kube, recorded_tag: str) -> Version | None:
     """Return a version that the operator accepts. An account of one namespace cannot read the operator itself.
 
     The evidence may be from before an upgrade of the operator, so the highest limit is the closest.
     """
-    tags = [operator.recorded_tag(kube)]
+    tags = [recorded_tag]
     tags += [cluster.annotations.get(operator.ANNOTATION, "") for cluster in kube.clusters()]
     return max(filter(None, map(operator.limit_of, tags)), default=None)

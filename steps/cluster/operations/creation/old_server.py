@@ -7,6 +7,7 @@ lazy import mysql.connector
 
 from steps.clients.kube.errors import Invalid, NotFound
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, close, connect, literal
+from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.model.client import Kube
 from steps.cluster.model.operator.names import METADATA
 from steps.cluster.model.spec.innodbcluster import new_password
@@ -31,7 +32,7 @@ SCRIPT_SECONDS = 60.0
 """Total timeout for the statements of one `OldServer.run` call."""
 
 _STATE = (
-    "SELECT REPLACE(@@GLOBAL.gtid_executed, '\\n', ''), (SELECT COUNT(*) FROM"
+    "SELECT @@GLOBAL.gtid_executed, (SELECT COUNT(*) FROM"
     " performance_schema.replication_group_members WHERE member_id = @@server_uuid AND member_state <> 'OFFLINE')"
 )
 _SETUP_STATE = (
@@ -43,13 +44,13 @@ _ERRORS = " UNION ALL ".join(
     f" WHERE channel_name = '{CHANNEL}' AND last_error_number <> 0"
     for table in ("replication_connection_status", "replication_applier_status_by_worker")
 )
-_FOR_CHANNEL, _DROP_COPIER = f"FOR CHANNEL '{CHANNEL}'", f"DROP USER IF EXISTS '{CHANNEL}'@'%'"
+_FOR_CHANNEL = f"FOR CHANNEL '{CHANNEL}'"
 # Disable binary logging for changes that are made on each server separately, to avoid errant transactions.
 _UNLOGGED = ("SET sql_log_bin = 0", "SET GLOBAL super_read_only = OFF")
 
 
-def _drop_account(account: Credentials) -> str:
-    return f"DROP USER IF EXISTS {literal(account.user)}@'%'"
+def _drop_account(user: str) -> str:
+    return f"DROP USER IF EXISTS {literal(user)}@'%'"
 
 
 @dataclass(frozen=True)
@@ -113,15 +114,10 @@ class OldServer:
             return False if getattr(error, "errno", None) in DENIED else None
         return True
 
-    def state(self) -> tuple[str, bool]:
+    def state(self) -> tuple[GtidSet, bool]:
         """Return the server's executed GTID set, and whether the server is in a group."""
         ((gtids, in_group),) = self.run(_STATE)
-        return gtids, in_group != "0"
-
-    def subtract(self, pairs: Sequence[tuple[str, str]]) -> list[str]:
-        """Return, for each pair of GTID sets, the transactions that are in the first set but not in the second."""
-        expressions = ", ".join(f"GTID_SUBTRACT({literal(first)}, {literal(second)})" for first, second in pairs)
-        return [gtids.replace("\\n", "") for gtids in self.run(f"SELECT {expressions}")[0]]
+        return GtidSet.parse(gtids), in_group != "0"
 
     def set_password(self, credentials: Credentials) -> None:
         """Set an account's password to the one in `credentials`."""
@@ -138,7 +134,7 @@ class OldServer:
         return has_metadata != "0"
 
     def lock_operator_out(self, operator: Credentials) -> None:
-        self._change(_drop_account(operator))
+        self._change(_drop_account(operator.user))
 
     def skip_sidecar_setup(self, operator: Credentials) -> None:
         """Create the view from which the sidecar concludes that the server needs no setup.
@@ -146,7 +142,7 @@ class OldServer:
         The operator must not find that view, so it loses its account until `let_operator_in`.
         """
         self._change(
-            _drop_account(operator),
+            _drop_account(operator.user),
             f"CREATE SCHEMA IF NOT EXISTS {METADATA}",
             f"CREATE VIEW {METADATA}.schema_version (major, minor, patch) AS SELECT 1, 0, 0",
         )
@@ -162,7 +158,7 @@ class OldServer:
             starts_group: Whether the operator bootstraps the group on this server.
         """
         self._stop_copying()  # A killed run may have left the replication channel behind.
-        self._change(_DROP_COPIER)
+        self._change(_drop_account(CHANNEL))
         # A member with an empty volume replays the whole binary log, which recreates the old cluster's metadata schema.
         # On the server that bootstraps the group, write DROP SCHEMA to the binary log, so that new members replay it.
         logged = f"SET sql_log_bin = {int(starts_group)}"
@@ -184,7 +180,7 @@ class OldServer:
             _ERRORS,
         )
         create_copier = (
-            _DROP_COPIER,
+            _drop_account(CHANNEL),
             f"CREATE USER '{CHANNEL}'@'%' IDENTIFIED BY {literal(password)} REQUIRE SSL",
             f"GRANT REPLICATION SLAVE ON *.* TO '{CHANNEL}'@'%'",
         )
@@ -194,7 +190,7 @@ class OldServer:
             return "; ".join(row[0] for row in self.run(*start_copying, secrets=[password]))
         finally:
             self._stop_copying()
-            source._change(_DROP_COPIER)
+            source._change(_drop_account(CHANNEL))
 
     def _stop_copying(self) -> None:
         """Remove the replication channel. MySQL Shell refuses to create a cluster on a server that is a replica."""

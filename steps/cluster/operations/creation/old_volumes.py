@@ -12,6 +12,7 @@ Oracle's operator cannot do this alone, for these reasons:
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import permutations
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
@@ -171,7 +172,7 @@ class _OldVolumes:
 
     servers: Mapping[str, OldServer]
     logins: Mapping[str, bool | None]
-    gtids: Mapping[str, str]
+    gtids: Mapping[str, GtidSet]
     group: Sequence[str]
 
     @classmethod
@@ -190,14 +191,18 @@ class _OldVolumes:
     def unprepared(self) -> list[str]:
         return [pod for pod, accepted in self.logins.items() if not accepted and pod not in self.group]
 
+    @property
+    def missing(self) -> MissingTransactions:
+        return {(pod, other): str(self.gtids[other] - self.gtids[pod]) for pod, other in permutations(self.gtids, 2)}
+
     def exposed(self, first: str) -> list[str]:
         """Return the servers that the operator can already overwrite, although they have transactions of their own.
 
         The sidecar gives the operator its account on a server without metadata that someone has made writable.
         """
         outside = [pod for pod, accepted in self.logins.items() if accepted and pod not in (first, *self.group)]
-        copied = [GtidSet.parse(self.gtids[source]) for source in self.group or [first]]
-        ahead = [pod for pod in outside if all(GtidSet.parse(self.gtids[pod]) - each for each in copied)]
+        sources = self.group or [first]
+        ahead = [pod for pod in outside if all(self.gtids[pod] - self.gtids[source] for source in sources)]
         return [pod for pod in ahead if not self.servers[pod].has_metadata()]
 
 
@@ -290,7 +295,7 @@ class OldVolumes:
         if empty := [pod for pod in survey.unprepared if not survey.gtids[pod]]:
             # A server without any transactions had an empty volume, and is still being initialized.
             return f"waiting for the initial configuration of {', '.join(empty)}"
-        missing = compare(survey.servers[first], survey.gtids)
+        missing = survey.missing
         if first in survey.unprepared and not survey.group:
             others = [pod for pod in survey.logins if pod != first]
             return self._copy_missing(survey.servers, missing, [first, *others])
@@ -355,7 +360,7 @@ def renew_operator_password(kube: Kube, snapshot: ClusterSnapshot, pod: str, roo
     if server.accepts_login(operator) is not False or not source.accepts_login(operator):
         return
     try:
-        own, group = (GtidSet.parse(each.state()[0]) for each in (server, source))
+        own, group = (each.state()[0] for each in (server, source))
     except Temporary:
         return  # A server on a new volume has no accounts yet.
     if not own & group:
@@ -378,14 +383,3 @@ def _stop_group(members: Sequence[OldServer], snapshot: ClusterSnapshot) -> str:
     for server in sorted(members, key=lambda server: server.pod == primary):
         server.run("STOP GROUP_REPLICATION")
     return "stopping the group of the earlier cluster, which the operator cannot manage"
-
-
-def compare(server: OldServer, gtids: Mapping[str, str]) -> dict[tuple[str, str], str]:
-    """Return, for each pair of pods `(a, b)`, the transactions that `b` has and `a` lacks.
-
-    `server` is used only to compute the differences between the GTID sets.
-    """
-    pairs = [(pod, other) for pod in gtids for other in gtids if pod != other]
-    if not pairs:
-        return {}
-    return dict(zip(pairs, server.subtract([(gtids[other], gtids[pod]) for pod, other in pairs]), strict=True))
