@@ -51,7 +51,7 @@ def newest(lines: Iterable[str]) -> StepMessage | None:
         return None
     fields = _fields(step_lines[-1])
     if missing := fields.get("missing") or fields.get("lacking"):
-        return StepMessage(WAITING, f"waiting: {missing}")
+        return StepMessage(WAITING, f"waiting: {str(missing).removeprefix('waiting for ')}")
     if fields.get("event") in _BLOCKED:
         return StepMessage(WAITING, f"pod {fields.get('pod')}: {fields.get('why')}")
     if fields.get("event") == "drill-running":

@@ -2,6 +2,7 @@
 
 import json
 import os
+import textwrap
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, fields
@@ -30,6 +31,7 @@ NEVER = "never"
 MAX_BYTES = 32_000
 """Size limit of the output `critical-findings`. Argo stores each output three times in the Workflow object."""
 
+_SUMMARY_LENGTH = 500
 _TEXT_LIMITS = (400, 150, 50)
 _CLOCK_TOLERANCE = timedelta(minutes=15)
 
@@ -123,6 +125,7 @@ def write_reports(
     less_urgent = {cluster.name for cluster in examined if cluster.health != CRITICAL}
     problems.sort(key=lambda pair: (pair[0] in less_urgent, pair[1].check not in causes, pair[1].severity != CRITICAL))
     worst = health([finding for _, finding in problems])
+    summary = _problem_summary(problems) or _healthy_summary(examined, list(unchecked or ()), missing)
     outputs = CheckClusterOutputs(
         health=worst,
         health_level=LEVELS[worst],
@@ -131,11 +134,7 @@ def write_reports(
         warnings=sum(finding.severity == WARNING for _, finding in problems),
         unknown=sum(len(cluster.of(UNKNOWN)) for cluster in examined),
         members_online=sum(cluster.inspection.facts.topology.online for cluster in examined),
-        summary=(
-            "; ".join(f"{name}: {finding.check}: {finding.seen}" for name, finding in problems)[:500]
-            or _healthy_summary(examined, list(unchecked or ()), missing)
-        )
-        + _lags(examined, missing),
+        summary=summary + _lags(examined, missing),
         report=folder / JSON,
         page=folder / HTML,
         junit=folder / XML,
@@ -168,11 +167,16 @@ def failure(problems: Sequence[tuple[str, Finding]], fail_on: str) -> StepError 
     lines, actions = [], set()
     for name, problem in problems:
         if problem.severity == worst:
-            action = "" if problem.run in actions else f". To do: {problem.run}"
+            action = "" if problem.run in actions else f". To do: {_in_one_line(problem.run)}"
             lines.append(f"{name}: {problem.check}: {problem.seen}: {problem.means}{action}")
             actions.add(problem.run)
     error_class, label = (FoundCritical, "Critical") if worst == CRITICAL else (FoundWarning, "Warning")
     return error_class(f"{label}: {'; '.join(lines)}.")
+
+
+def _in_one_line(action: str) -> str:
+    """Return an action for an error message, which has no room for commands on lines of their own."""
+    return f"follow the steps in the output `{advice.NEXT}`" if "\n" in action else action
 
 
 def _lags(examined: Sequence[CheckedCluster], missing: Missing) -> str:
@@ -180,6 +184,11 @@ def _lags(examined: Sequence[CheckedCluster], missing: Missing) -> str:
     return "".join(
         f"; {each.seen}" for each in findings if each.severity == OK and each.check in ("move", "mirror", "standby")
     )
+
+
+def _problem_summary(problems: Sequence[tuple[str, Finding]]) -> str:
+    text = "; ".join(f"{name}: {finding.check}: {finding.seen}" for name, finding in problems)
+    return textwrap.shorten(text, _SUMMARY_LENGTH, placeholder=" ...")
 
 
 def _healthy_summary(examined: Sequence[CheckedCluster], unchecked: Sequence[str], missing: Missing) -> str:

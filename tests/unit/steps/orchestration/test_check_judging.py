@@ -247,6 +247,18 @@ def test_exit_code_depends_on_the_severity_and_the_threshold() -> None:
     assert isinstance(result, FoundCritical) and result.exit_code == 31 and "y: d: e. To do: f" in str(result)
 
 
+def test_failure_message_points_to_an_action_that_has_commands() -> None:
+    problem = Finding("y", CRITICAL, "d", "e", "Run this:\nkubectl get pods")
+    assert str(failure([("demo", problem)], CRITICAL)).endswith("To do: follow the steps in the output `next`.")
+
+
+def test_long_summary_ends_after_a_word(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
+    problem = Finding("y", WARNING, "unreachable " * 60, "e", "f")
+    summary = write_reports([], NEVER, False, [("demo", problem)]).summary
+    assert summary.endswith(" unreachable ...") and len(summary) <= 500
+
+
 def test_reports_contain_all_findings_and_escape_html(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
     strange = Finding("primary keys", WARNING, "1 table without: <b>x</b>", "it is refused", "give it one")

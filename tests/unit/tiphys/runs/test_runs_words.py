@@ -66,6 +66,10 @@ def test_latest_step_message_is_summarized() -> None:
     assert newest([EXECUTOR]) is None and newest([]) is None
 
 
+def test_a_wait_is_named_once() -> None:
+    assert newest(['{"event": "waiting", "missing": "waiting for the sidecar"}']).text == "waiting: the sidecar"
+
+
 def test_a_step_that_cannot_reach_s3_is_waiting() -> None:
     line = '{"event": "s3-request-retried", "failed_attempts": 2, "reason": "S3 bucket b: cannot list"}'
     assert newest([line]) == ("waits", "retrying: S3 bucket b: cannot list")
