@@ -20,6 +20,7 @@ resources:
   - roles-compare-members.yaml
   - roles-create-database.yaml
   - roles-delete-cluster.yaml
+  - roles-guard-joins.yaml
   - roles-queue.yaml
   - roles-rehearse-migration.yaml
   - roles-repair-cluster.yaml

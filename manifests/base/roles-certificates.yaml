@@ -53,6 +53,9 @@ subjects:
     name: tiphys-game-days
     namespace: tiphys
   - kind: ServiceAccount
+    name: tiphys-guards
+    namespace: tiphys
+  - kind: ServiceAccount
     name: tiphys-incidents
     namespace: tiphys
   - kind: ServiceAccount

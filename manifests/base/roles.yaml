@@ -207,6 +207,10 @@ rules:
   - apiGroups: [""]
     resources: ["pods", "persistentvolumeclaims"]
     verbs: ["list", "delete"]
+  # The operator's delay for the new pod is in an annotation.
+  - apiGroups: [""]
+    resources: ["pods"]
+    verbs: ["patch"]
   # A cluster can be declared as production here.
   - apiGroups: [""]
     resources: ["configmaps"]
@@ -219,7 +223,6 @@ rules:
     verbs: ["get", "patch"]
 ---
 # archive-binlogs reads the InnoDBCluster and its pods, and uses the root password to create its own MySQL account.
-# guard-joins reads the same objects.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -246,10 +249,6 @@ rules:
     resources: ["configmaps"]
     resourceNames: ["tiphys-encryption"]
     verbs: ["patch"]
-  # The join guard rejoins no server while a run works on the cluster. A delayed standby waits for a promotion.
-  - apiGroups: ["argoproj.io"]
-    resources: ["workflows"]
-    verbs: ["list"]
 ---
 # A standby's follower needs this in addition to the role tiphys-binlogs. It reports in an annotation of the cluster.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -262,6 +261,10 @@ rules:
   - apiGroups: ["mysql.oracle.com"]
     resources: ["innodbclusters"]
     verbs: ["patch"]
+  # A delayed standby waits for a promotion.
+  - apiGroups: ["argoproj.io"]
+    resources: ["workflows"]
+    verbs: ["list"]
 ---
 # The step that restores a physical backup needs this in addition to the runbook role. It replaces the new cluster's
 # root password and deletes its donor Secret. The names vary, so RBAC cannot restrict the rule to those two Secrets.

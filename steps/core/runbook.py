@@ -138,6 +138,11 @@ class Declaration:
         effects = set(self.disruptions.values()) - {Disruption.NONE}
         return bool(effects if "data" in self.changes else effects - {Disruption.SWITCH})
 
+    @property
+    def skips_timers(self) -> bool:
+        """Whether a run takes the shortcuts past the operator's timers. A drill gets only what a real failure would."""
+        return self.joins_members and not self.faults
+
 
 PREFLIGHT = "Runs the preflight checks and prints the plan."
 """The usual `dry_run`."""

@@ -18,6 +18,7 @@ from steps.cluster.model.unconfigured import unconfigured_servers
 from steps.cluster.operations.creation.cloned_servers import ClonedServers
 from steps.cluster.operations.join_guard import guarding_joins
 from steps.cluster.operations.new_servers import configure_server, growth_patch
+from steps.cluster.operations.shortcuts.watch import skipping_timers
 from steps.cluster.state.topology import server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot, wait_until
 from steps.core import polling
@@ -130,5 +131,5 @@ def wait_for_members(cluster: ClusterHandle) -> ClusterSnapshot:
     deadline = polling.now() + seconds
     pods = [pod_name(cluster.name, ordinal) for ordinal in range(instances)]
     goal = f"restored cluster {cluster}: {instances} members ONLINE"
-    with guarding_joins(cluster):
+    with guarding_joins(cluster), skipping_timers(cluster):
         return wait_until(cluster, unmet, what=goal, deadline=deadline, joining=pods, stall_seconds=seconds)

@@ -52,6 +52,7 @@ from steps.cluster.model.spec.source import SourceSpec
 from steps.cluster.model.spec.taken_names import require_free_names
 from steps.cluster.operations.creation.startup import StartupWatch, explaining_startup
 from steps.cluster.operations.removal import delete_if_present, own_claims, wait_for_deletion, wait_for_stop
+from steps.cluster.operations.shortcuts.watch import skipping_timers
 from steps.cluster.state.waiting import ClusterSnapshot, wait_until
 from steps.core import polling
 from steps.core.declare import option, step, target_options
@@ -90,8 +91,9 @@ def start_scratch(kube: Kube, request: VerificationRequest, workflow: str) -> Sc
 
     goal = f"scratch cluster {request.scratch}: {request.servers} members ONLINE"
     deadline = polling.now() + request.timeout_seconds
-    with explaining_startup(kube, request.scratch):
-        snapshot = wait_until(ClusterHandle(kube, request.scratch, credentials), unmet, what=goal, deadline=deadline)
+    handle = ClusterHandle(kube, request.scratch, credentials)
+    with explaining_startup(kube, request.scratch), skipping_timers(handle):
+        snapshot = wait_until(handle, unmet, what=goal, deadline=deadline)
     assert snapshot.topology.primary is not None
     version = snapshot.topology.primary.version
     for member in snapshot.topology.members:

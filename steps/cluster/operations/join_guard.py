@@ -5,7 +5,7 @@ tagged. MySQL Shell commits such transactions before every join. The guard follo
 """
 
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from steps.clients.mysql.connection import NO_QUERY_LOGS, SERVER_PORT, Connection, Credentials, query, session
@@ -20,6 +20,7 @@ _PRIMARY_SQL = (
     "SELECT @@global.gtid_executed,"
     " IF(@@global.read_only AND NOT @@global.super_read_only, '', @@global.group_replication_group_name),"
     " @@global.super_read_only,"
+    " SUM(member_state = 'ONLINE'),"
     f" GROUP_CONCAT(IF(member_state = 'RECOVERING', member_id, NULL)) {AS_PRIMARY}"
 )
 
@@ -30,13 +31,16 @@ TIMEOUT_SECONDS = 2.0
 
 
 @contextmanager
-def guarding_joins(cluster: ClusterHandle) -> Iterator[None]:
-    """Run the guard in a thread during the block. The cluster may be down or missing, and errors are only logged."""
+def guarding_joins(cluster: ClusterHandle) -> Iterator[Callable[[], int]]:
+    """Run the guard in a thread during the block. The cluster may be down or missing, and errors are only logged.
+
+    The block gets a function that returns the number of ONLINE members, or 0 while the guard has no primary.
+    """
     guard = _Guard(cluster)
     thread = threading.Thread(target=guard.run, name="join-guard", daemon=True)
     thread.start()
     try:
-        yield
+        yield lambda: guard.online
     finally:
         guard.stopped.set()
         thread.join(SEARCH_SECONDS)
@@ -47,6 +51,7 @@ class _Guard:
         self._cluster = cluster
         self._credentials: Credentials | None = None
         self.stopped = threading.Event()
+        self.online = 0
 
     def run(self) -> None:
         reported = ""
@@ -57,6 +62,7 @@ class _Guard:
                 if str(error) != reported and not self.stopped.is_set():
                     log("join-guard-interrupted", cluster=self._cluster.name, why=str(error))
                 reported = str(error)
+            self.online = 0
             self.stopped.wait(SEARCH_SECONDS if self._credentials else LOGIN_SECONDS)
 
     def _follow_primary(self) -> None:
@@ -80,7 +86,8 @@ class _Guard:
         covered = None  # The tagged transactions that an untagged one has followed.
         protected = {""}  # The recovering members that have been seen while the last transaction was untagged.
         while (rows := query(connection, _PRIMARY_SQL)) and not self.stopped.is_set():
-            executed, group, read_only, ids = rows[0]
+            executed, group, read_only, online, ids = rows[0]
+            self.online = int(online)
             tagged = _tagged(executed, group)
             recovering = set((ids or "").split(","))
             if covered is None:

@@ -26,6 +26,7 @@ from steps.cluster.operations.join_guard import guarding_joins
 from steps.cluster.operations.join_guard_event import update_guard_events
 from steps.cluster.operations.new_servers import require_no_differences
 from steps.cluster.operations.restarts.soundness import warn_of_unsound_members
+from steps.cluster.operations.shortcuts.watch import skipping_timers
 from steps.cluster.operations.standby_fence import changing_standby
 from steps.cluster.operations.switching.rules import LONG_PAUSE_SECONDS
 from steps.core.advice import offer_only
@@ -172,6 +173,8 @@ class Runner[Outputs, Found]:
             stack.enter_context(changing_standby(self._change.handle))
         if rules.joins_members:
             stack.enter_context(guarding_joins(self._change.handle))
+        if rules.skips_timers:
+            stack.enter_context(skipping_timers(self._change.handle))
         if rules.moves_primary:
             stack.enter_context(keeping_events(self._change.handle, must_succeed=True))
 

@@ -18,6 +18,7 @@ from steps.cluster.model.options import workflow as workflow_option
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.event_handover import keeping_events, resume_events
 from steps.cluster.operations.join_guard import guarding_joins
+from steps.cluster.operations.shortcuts.watch import skipping_timers
 from steps.cluster.operations.switching.pending import wait_for_group_action
 from steps.cluster.state import ledger
 from steps.cluster.state.primary import primary_session
@@ -99,6 +100,7 @@ def _revert_changes(cluster: ClusterHandle, lock: ClusterLock) -> None:
         wait_for_group_action(cluster)
     with (
         guarding_joins(cluster) if runbook is None or runbook.joins_members else nullcontext(),
+        skipping_timers(cluster) if runbook and runbook.skips_timers else nullcontext(),
         keeping_events(cluster) if moves_primary else nullcontext(),
     ):
         if custom.MARK in lock.previous_state:

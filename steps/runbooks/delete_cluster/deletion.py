@@ -34,6 +34,7 @@ from steps.cluster.operations.removal import (
     wait_for_deletion,
     wait_for_stop,
 )
+from steps.cluster.operations.shortcuts.watch import skipping_timers
 from steps.cluster.state.login_secrets import login_secrets
 from steps.core.advice import check_cluster
 from steps.core.blocker import Blocker, Refusal, cures
@@ -190,7 +191,8 @@ class Deletion(Change[CheckOptions, DeleteOutputs, Found]):
         if found.backup:
             with suppress(StepError):  # The servers may be gone already.
                 hold.prevent_election(self.handle)
-        wait_for_stop(self.kube, self.cluster, _STOP_SECONDS)
+        with skipping_timers(self.handle):
+            wait_for_stop(self.kube, self.cluster, _STOP_SECONDS)
         wait_for_deletion(self.kube, self.cluster, _DELETION_SECONDS)
         # Most have ended by themselves by now. A run that is stopped counts as failed.
         runs = [name_of(run) for run in self._permanent_runs()]

@@ -3,7 +3,7 @@
 from steps.core.runbook import NO_LOCK, Declaration
 
 RUNBOOK = Declaration(
-    name="guard-joins", lock=NO_LOCK, limited=False, account="tiphys-binlogs", never_ends=True, on_standby=True
+    name="guard-joins", lock=NO_LOCK, limited=False, account="tiphys-guards", never_ends=True, on_standby=True
 )
 
 STEPS = {"guard-joins": ("steps.runbooks.guard_joins.step:guard_joins", "Protect members that rejoin a cluster.")}

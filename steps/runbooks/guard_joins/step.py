@@ -14,6 +14,7 @@ from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.model.policy.declared import may_be_on
 from steps.cluster.operations.join_guard import guarding_joins
 from steps.cluster.operations.join_guard_event import reconcile_guard_events
+from steps.cluster.operations.shortcuts.watch import skipping_timers
 from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
@@ -39,13 +40,18 @@ def guard_joins(namespace: str, cluster: str, remove: bool = False) -> GuardJoin
     """Follow each tagged transaction with an untagged one, while the cluster has the label tiphys.dev/join-guard.
 
     The step also keeps a scheduled event on every member that does the same, and drops it when the label is removed.
+    While a member is missing, it takes the shortcuts past the operator's timers.
     If the cluster allows automatic repairs, it rejoins a restarted server that the operator has missed.
     """
     kube, terminated = client.connect(namespace), stop_on_sigterm()
     handle = ClusterHandle(kube, cluster)
     if remove:
         return _remove(handle)
-    with guarding_joins(handle):
+    reads = kube.caching()
+    with (
+        guarding_joins(handle) as online_members,
+        skipping_timers(handle, is_needed=lambda: online_members() != reads.cluster(cluster).server_count),
+    ):
         return _guard(handle, terminated)
 
 

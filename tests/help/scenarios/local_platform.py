@@ -3,17 +3,17 @@
 from contextlib import contextmanager, nullcontext
 
 from tests.help.scenarios.join_guards import guarding_all_clusters
-from tests.help.scenarios.platform_run import start, stop
+from tests.help.scenarios.platform_run import SHORT_TIMERS, start, stop
 from tests.help.scenarios.schedules import postponed
 
 
 @contextmanager
-def local_platform(*, with_schedules=False, nodes=3):
+def local_platform(*, with_schedules=False, nodes=3, timers=SHORT_TIMERS):
     """Start a platform in a temporary directory, and fail if it leaves a process behind.
 
     To save CPU, the CronWorkflows are postponed by default. Use `run_schedule` to run one.
     """
-    running = start(nodes)
+    running = start(nodes, timers)
     try:
         with nullcontext() if with_schedules else postponed(running.kube), guarding_all_clusters(running.kube):
             yield running

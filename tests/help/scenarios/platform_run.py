@@ -46,6 +46,9 @@ UNSYNCED = "sync_binlog=0;innodb_flush_log_at_trx_commit=2"
 FOR_TESTS = {"drills": "allowed", "backups": "off"}
 """Parameters of a scenario's cluster. Scenarios drill it, and no schedule may add to the backups that they count."""
 
+SHORT_TIMERS, REAL_TIMERS = "--pre-stop-seconds=1", "--pace=real"
+"""Options of `tiphys up` for the stand-in operator's delays."""
+
 
 def wait_for(check: Callable[[], Any], what: str, seconds: float = 180.0) -> Any:
     """Call `eventually` with a longer timeout and interval, because most checks query real servers."""
@@ -291,13 +294,13 @@ def older_version() -> str:
     return ".".join([*find().version.split(".")[:2], "1"])
 
 
-def start(nodes: int = 3) -> Platform:
+def start(nodes: int = 3, timers: str = SHORT_TIMERS) -> Platform:
     """Start a platform on a free network and a free webhook port."""
     home = new_platform_folder() / "home"
     platform = Platform(home, free_network(), free_port())
     try:
         options = (f"--network={platform.network}", f"--webhook-port={platform.webhook_port}")
-        result = platform.tiphys("up", *options, f"--nodes={nodes}", "--pre-stop-seconds=1")
+        result = platform.tiphys("up", *options, f"--nodes={nodes}", timers)
         if result.returncode:
             logs = "".join(f"\n{path.name}:\n{path.read_text()[-1500:]}" for path in sorted(home.glob("logs/*.log")))
             raise AssertionError(f"tiphys up failed:\n{result.stdout}\n{result.stderr}\n{logs}")

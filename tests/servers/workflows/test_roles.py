@@ -27,6 +27,7 @@ RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, SCHEDULES, DRAINS, GAME_DAYS, CONFIG, UP
         *("drains", "game-days", "config", "upgrades"),
     )
 )
+GUARDS = "tiphys-guards"
 INCIDENTS = "tiphys-incidents"
 DELETIONS = "tiphys-deletions"
 REHEARSALS = "tiphys-rehearsals"
@@ -56,7 +57,7 @@ ACCOUNTS_BY_MODULE = {
     "backups/key_record.py": ["tiphys-backups", "tiphys-binlogs", "tiphys-upgrades", "tiphys-reap"],
     "cluster/operations/repair/actions.py": ["tiphys-repairs", REAP],
     "cluster/model/policy/auto_repair.py": [RUNBOOKS, "tiphys-repairs", "tiphys-resizes"],
-    "orchestration/auto_repair/permission.py": [RUNBOOKS, "tiphys-repairs", "tiphys-resizes", "tiphys-binlogs"],
+    "orchestration/auto_repair/permission.py": [RUNBOOKS, "tiphys-repairs", "tiphys-resizes", GUARDS],
     "orchestration/auto_repair/start.py": [RUNBOOKS, "tiphys-alerts"],
     "migration/cluster_source.py": [VERIFICATIONS],
     "migration/ending.py": [RUNBOOKS, VERIFICATIONS, REAP],
@@ -66,8 +67,8 @@ ACCOUNTS_BY_MODULE = {
     "cluster/model/origin.py": [RUNBOOKS, DRAINS, GAME_DAYS, VERIFICATIONS, INCIDENTS],
     "orchestration/schedules/activation.py": [],  # test_activation.py runs it with the Role of its hook.
     "orchestration/schedules/backups.py": [REAP],
-    "cluster/operations/join_guard.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS, VERIFICATIONS, "tiphys-binlogs"],
-    "cluster/operations/join_guard_event.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS, "tiphys-binlogs"],
+    "cluster/operations/join_guard.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS, VERIFICATIONS, GUARDS],
+    "cluster/operations/join_guard_event.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS, GUARDS],
     "clients/kube/installation.py": [RUNBOOKS, VERIFICATIONS, DELETIONS, STANDBYS, "tiphys-backups", "tiphys-binlogs"],
     "clients/kube/variables.py": ["tiphys-binlogs", STANDBYS],
     "backups/mirror/location.py": [RUNBOOKS, VERIFICATIONS, "tiphys-clones", "tiphys-binlogs"],
@@ -79,7 +80,7 @@ ACCOUNTS_BY_MODULE = {
     "orchestration/standby/opening.py": [RUNBOOKS],
     "orchestration/standby/own_archive.py": [RUNBOOKS],
     "backups/status/last_run.py": [RUNBOOKS],
-    "cluster/state/login.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS, VERIFICATIONS, "tiphys-binlogs"],
+    "cluster/state/login.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS, VERIFICATIONS, GUARDS],
     "cluster/operations/restarts/soundness.py": [RUNBOOKS, CONFIG, UPGRADES, REBUILDS, SET_RESOURCES],
     "cluster/operations/repair/survey.py": ["tiphys-repairs", REAP],
     "cluster/model/operator/resources.py": [SET_RESOURCES, REAP],
@@ -131,11 +132,10 @@ ACCOUNTS_BY_MODULE = {
     "orchestration/verification/server_failure.py": [VERIFICATIONS],
     "backups/recovery/source_cluster.py": [RUNBOOKS, VERIFICATIONS],
     "backups/restoring/stranded_servers.py": [STANDBYS, RUNBOOKS, VERIFICATIONS, REAP],
-    "cluster/operations/repair/forgotten.py": ["tiphys-binlogs", STANDBYS, RUNBOOKS, VERIFICATIONS, REAP],
-    "orchestration/auto_repair/rejoin.py": ["tiphys-binlogs"],
+    "cluster/operations/repair/forgotten.py": [GUARDS, STANDBYS, RUNBOOKS, VERIFICATIONS, REAP],
+    "orchestration/auto_repair/rejoin.py": [GUARDS],
     "cluster/state/operator/sidecar.py": [RUNBOOKS, VERIFICATIONS, "tiphys-repairs"],
     "orchestration/diagnosis/deleted.py": [RUNBOOKS, "tiphys-repairs", INCIDENTS],
-    "cluster/operations/creation/wake_operator.py": [RUNBOOKS],
     "cluster/operations/creation/cloned_servers.py": [RUNBOOKS, REBUILDS, "tiphys-clones"],
     "backups/restoring/cloning.py": [RUNBOOKS, "tiphys-clones"],
     "backups/scratch/cluster.py": [VERIFICATIONS, REAP, UPGRADES],
@@ -169,6 +169,7 @@ ACCOUNTS_BY_MODULE = {
         DRAINS,
         GAME_DAYS,
         "tiphys-binlogs",
+        GUARDS,
         REBUILDS,
     ],
     "cluster/model/policy/approval.py": [GAME_DAYS, DRAINS],
@@ -205,6 +206,7 @@ ACCOUNTS_BY_MODULE = {
         CONFIG,
         UPGRADES,
         "tiphys-binlogs",
+        GUARDS,
         "tiphys-comparisons",
         REBUILDS,
     ],
@@ -217,6 +219,7 @@ ACCOUNTS_BY_MODULE = {
         CONFIG,
         UPGRADES,
         "tiphys-binlogs",
+        GUARDS,
         REBUILDS,
     ],
     "cluster/model/spec/creation.py": [RUNBOOKS, "tiphys-clones"],
@@ -290,6 +293,10 @@ for part in ("attempts", "definition"):
     ACCOUNTS_BY_MODULE[f"orchestration/frame/{part}.py"] = [
         each.account for each in declarations().values() if each.changes
     ]
+JOINING = [GUARDS, REAP, VERIFICATIONS, *(each.account for each in declarations().values() if each.skips_timers)]
+ACCOUNTS_BY_MODULE["cluster/operations/shortcuts/early_join.py"] = JOINING
+for part in ("early_shutdown", "watch"):
+    ACCOUNTS_BY_MODULE[f"cluster/operations/shortcuts/{part}.py"] = [*JOINING, DELETIONS]
 SWITCHING = [REAP, *(each.account for each in declarations().values() if each.moves_primary)]
 ACCOUNTS_BY_MODULE["cluster/operations/switching/pending.py"] = SWITCHING
 ACCOUNTS_BY_MODULE["cluster/locks/history.py"] = [

@@ -26,6 +26,7 @@ from tiphys.local.operator.pod_events import NewPodChecks
 from tiphys.local.operator.probe import Prober
 from tiphys.local.operator.publish import (
     add_finalizer,
+    publish_delay,
     publish_status,
     record_creation,
     remove_finalizers,
@@ -134,7 +135,7 @@ class ClusterController:
         if not created and diagnosis.group and not deleting:
             await record_creation(kube, cluster)
             return BUSY_POLL_SECONDS
-        new = [m for pod, m in zip(pods, members, strict=True) if not m.guarded and self._new_pods.is_due(pod, m)]
+        new = await self._look_at_new_pods(pods, members)
         unhandled = context.events.unhandled(pods, members)
         due = {m.uid for m in members if m.uid in unhandled and (m.guarded or m in new)}
         self._members.start(cluster, pods, members, diagnosis, deleting, due)
@@ -150,6 +151,15 @@ class ClusterController:
         complete = diagnosis.status == "ONLINE" and len(diagnosis.online) == len(pods) == spec.instances
         idle = complete and not context.tasks and not context.registrations.pending
         return POLL_SECONDS if idle else BUSY_POLL_SECONDS
+
+    async def _look_at_new_pods(self, pods: list[Object], members: list[ObservedServer]) -> list[ObservedServer]:
+        """Return the new servers that the operator looks at now."""
+        new = [(pod, member) for pod, member in zip(pods, members, strict=True) if not member.guarded]
+        due = [member for pod, member in new if self._new_pods.is_due(pod, member)]
+        for pod, member in new:
+            if until := self._new_pods.postponed_until(member.uid):
+                await publish_delay(self._context.kube, pod, until)
+        return due
 
     async def _dissolve(self) -> None:
         """Try once to dissolve the group through pod 0. The deletion continues after a failure."""

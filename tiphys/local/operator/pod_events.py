@@ -7,11 +7,14 @@ before its own start (``on_pod_event`` in 26.10.0-2.3.2).
 
 import json
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
+from steps.core.timestamps import format_time
 from tiphys.local.innodbcluster import names
 from tiphys.local.operator.member import ObservedServer
 
@@ -50,11 +53,17 @@ def _has_joined(pod: Object) -> bool:
     return "joinTime" in json.loads(Meta(pod).annotations.get(names.ANNOTATION_MEMBERSHIP) or "{}")
 
 
+def creation_record(pod: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields of the annotation in which kopf keeps the state of its handler for a new pod."""
+    return dict(json.loads(Meta(pod).annotations.get(names.ANNOTATION_CREATION) or "{}"))
+
+
 @dataclass
 class _Checks:
     due_at: float = 0.0
     failures: int = 0
     was_annotated: bool = False
+    postponed_until: str = ""
 
 
 class NewPodChecks:
@@ -71,13 +80,23 @@ class NewPodChecks:
     def is_due(self, pod: Object, member: ObservedServer) -> bool:
         """Return whether the operator looks at the pod now, and record that. Call this on every reconcile."""
         checks = self._checks.setdefault(member.uid, _Checks())
-        is_annotated = names.ANNOTATION_CREATION in Meta(pod).annotations
-        if checks.was_annotated and not is_annotated:  # Oracle's operator keeps this state in the annotation.
-            checks.due_at, checks.failures = 0.0, 0
-        checks.was_annotated = is_annotated
+        record = creation_record(pod)
+        is_removed = checks.was_annotated and not record
+        if is_removed:
+            checks.failures = 0
+        if is_removed or (record and "delayed" not in record):
+            checks.due_at, checks.postponed_until = 0.0, ""
+        checks.was_annotated = bool(record)
         if self._now() < checks.due_at:
             return False
         factor = 0.5 if member.configured else min(2 ** min(checks.failures, MOST_DOUBLINGS), LONGEST_DELAY_FACTOR)
-        checks.due_at = self._now() + factor * self._check_seconds
+        delay = factor * self._check_seconds
+        checks.due_at = self._now() + delay
         checks.failures += 1
+        is_postponed = delay and not member.configured
+        checks.postponed_until = format_time(datetime.now(UTC) + timedelta(seconds=delay)) if is_postponed else ""
         return True
+
+    def postponed_until(self, uid: str) -> str:
+        """Return the time of the next look at a pod that was not configured at the last one, or an empty string."""
+        return self._checks.get(uid, _Checks()).postponed_until

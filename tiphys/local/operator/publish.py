@@ -11,6 +11,7 @@ from tiphys.local.api.timestamps import now
 from tiphys.local.innodbcluster import names
 from tiphys.local.operator.diagnose import Diagnosis
 from tiphys.local.operator.member import ObservedServer, View, condition
+from tiphys.local.operator.pod_events import creation_record
 
 
 def membership(member: ObservedServer, group: View | None) -> dict[str, Any] | None:
@@ -70,6 +71,7 @@ async def publish_creation(kube: Kube, pod: Mapping[str, Any], member: ObservedS
         text = json.dumps(
             {
                 "started": now(),
+                "delayed": now(),
                 "purpose": "create",
                 "retries": 1,
                 "success": False,
@@ -83,6 +85,17 @@ async def publish_creation(kube: Kube, pod: Mapping[str, Any], member: ObservedS
         return
     patch = {"annotations": {names.ANNOTATION_CREATION: text}, "uid": meta["uid"]}
     await kube.patch("pods", meta["name"], {"metadata": patch}, meta["namespace"])
+
+
+async def publish_delay(kube: Kube, pod: Mapping[str, Any], until: str) -> None:
+    """Record the time of the next look at a new pod in its annotation, as kopf does."""
+    meta, record = pod["metadata"], creation_record(pod)
+    if record and record.get("delayed") != until:
+        patch = {
+            "annotations": {names.ANNOTATION_CREATION: json.dumps(record | {"delayed": until})},
+            "uid": meta["uid"],
+        }
+        await kube.patch("pods", meta["name"], {"metadata": patch}, meta["namespace"])
 
 
 async def set_condition(kube: Kube, pod: Mapping[str, Any], kind: str, value: bool, reason: str) -> None:

@@ -36,7 +36,7 @@ def _server_containers(spec: ClusterSpec, pre_stop_seconds: int) -> list[Object]
         ],
     }
     # The sleep gives the operator time to remove the member from the group before mysqld shuts down.
-    stop = f"sleep {pre_stop_seconds}; exec mysqladmin -u{names.LOCAL_ROOT} shutdown"
+    stop = f"sleep {pre_stop_seconds} && mysqladmin -u{names.LOCAL_ROOT} shutdown"
     mysql = {
         "name": "mysql",
         "image": f"{names.SERVER_IMAGE}:{spec.version}",

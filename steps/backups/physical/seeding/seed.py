@@ -48,6 +48,7 @@ from steps.cluster.model.spec.innodbcluster import new_password, pod_name
 from steps.cluster.model.spec.quota import fit_quota
 from steps.cluster.operations.creation.old_volumes import MOST_SERVERS, leftover_claims
 from steps.cluster.operations.creation.startup import StartupWatch, explaining_startup
+from steps.cluster.operations.shortcuts.watch import skipping_timers
 from steps.cluster.state.operator.accounts import operator_login, revoke_foreign_access
 from steps.cluster.state.operator.sidecar import is_configured
 from steps.cluster.state.topology import server_addresses
@@ -145,7 +146,7 @@ def seed(
         stack.enter_context(_donor_secret(kube, cluster, login))
         kube.patch_cluster(name, {"spec": {"initDB": {"clone": clone}}})
         log("clone-offered", backup=manifest.name, donor=f"{donor.host}:{donor.port}", bytes=donor.total)
-        with explaining_startup(kube, name):
+        with explaining_startup(kube, name), skipping_timers(handle):
             target = _wait_for_group(handle, held, donor, seconds, others)
     if others:
         # The source's accounts can be dropped only while no server is joining.

@@ -11,6 +11,10 @@ SYSTEM_SCHEMAS = ("mysql", "sys", "information_schema", "performance_schema", ME
 CONFIGURED_CONDITION = "mysql.oracle.com/configured"
 """Pod condition that the sidecar sets after it has created the operator's account."""
 
+KOPF_FINALIZER = "kopf.zalando.org/KopfFinalizerMarker"
+"""Finalizer that stays on a deleted object until the operator's handler for the deletion has succeeded."""
+POD_FINALIZERS = ("mysql.oracle.com/membership", KOPF_FINALIZER)
+
 MEMBERSHIP_ANNOTATION = "mysql.oracle.com/membership-info"
 """Pod annotation with the member's ID, role and state, as JSON."""
 

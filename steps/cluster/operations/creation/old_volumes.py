@@ -11,13 +11,15 @@ Oracle's operator cannot do this alone, for these reasons:
 """
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import permutations
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.errors import NotFound
+from steps.clients.kube.errors import Conflict, Forbidden, NotFound
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_terminating, name_of
+from steps.clients.kube.retry import retry_or_raise_conflict
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.model.client import CLUSTER_LABEL, Kube
@@ -27,7 +29,7 @@ from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import claim_name, pod_name
 from steps.cluster.operations.creation.initial_data import refuse_initial_data
 from steps.cluster.operations.creation.old_server import USER, OldServer
-from steps.cluster.operations.creation.wake_operator import wake_operator
+from steps.cluster.operations.shortcuts.early_join import wake_operator
 from steps.cluster.state.operator.accounts import operator_login
 from steps.cluster.state.operator.sidecar import is_configured
 from steps.cluster.state.topology import server_addresses
@@ -311,9 +313,14 @@ class OldVolumes:
             if server.accepts_login(self.root) is False:  # The new cluster's Secret has another password.
                 server.set_password(self.root)
             server.let_operator_in(operator, starts_group=pod == first and not survey.group)
-            wake_operator(self.cluster.kube, pod)
+            self._wake_operator(pod)
             self.adopted.append(pod)
             log("volume-adopted", pod=pod, what="data of an earlier cluster")
+
+    def _wake_operator(self, pod: str) -> None:
+        kube = self.cluster.kube
+        with suppress(Conflict, Forbidden, NotFound):  # The pod then only waits longer.
+            retry_or_raise_conflict(lambda: wake_operator(kube, kube.get("pods", pod)))
 
     def _copy_missing(self, servers: Mapping[str, OldServer], missing: MissingTransactions, pods: Sequence[str]) -> str:
         """Copy missing transactions from the most up-to-date server to the other servers, and describe the progress.

@@ -16,7 +16,7 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import SCRATCH_LABEL
 from steps.cluster.model.operator.data_volumes import claim_ordinal, is_claim_of, working_classes
 from steps.cluster.model.operator.foreign_workloads import deletion_hazard, foreign_workloads
-from steps.cluster.model.operator.names import router_deployment
+from steps.cluster.model.operator.names import KOPF_FINALIZER, router_deployment
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.operator.sidecar import setup_failures
 from steps.cluster.state.waiting import crash_loop
@@ -33,7 +33,7 @@ CHECK_SECONDS = 5.0
 SETTLE_SECONDS = 30.0
 """Time for which an obstacle must last. A controller often fails once, because another object does not exist yet."""
 _GROUP_FINALIZER = "mysql.oracle.com/cluster"
-_FINALIZERS = (_GROUP_FINALIZER, "kopf.zalando.org/KopfFinalizerMarker")
+_FINALIZERS = (_GROUP_FINALIZER, KOPF_FINALIZER)
 _VOLUME_CONTROLLER = "persistentvolume-controller"
 _IMAGE_ERRORS = ("ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull")
 

@@ -11,10 +11,9 @@ from steps.clients.kube.pods import name_of
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.model.client import Kube
-from steps.cluster.model.operator.names import METADATA
+from steps.cluster.model.operator.names import METADATA, POD_FINALIZERS
 from steps.cluster.operations.repair.lockout import reset_lockouts
 from steps.cluster.operations.repair.plan import Action, Kind
-from steps.cluster.operations.repair.pods import FINALIZERS
 from steps.cluster.operations.repair.state import Survey
 from steps.cluster.operations.repair.survey import BOOTSTRAP, FORCE_MEMBERS
 from steps.cluster.state.move_channel import CHANNEL as MOVE_CHANNEL
@@ -148,7 +147,7 @@ def _release(kube: Kube, survey: Survey, name: str) -> None:
         for pod in kube.servers(survey.cluster):
             metadata = pod["metadata"]
             if name_of(pod) == name and metadata["uid"] == survey.pods[name].uid:
-                others = [each for each in metadata.get("finalizers") or [] if each not in FINALIZERS]
+                others = [each for each in metadata.get("finalizers") or [] if each not in POD_FINALIZERS]
                 patch = {"metadata": {"finalizers": others or None}}
                 kube.patch("pods", name, patch, resource_version=metadata["resourceVersion"])
 

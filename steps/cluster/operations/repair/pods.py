@@ -6,11 +6,10 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.lost_nodes import is_on_lost_node
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import abandoning_finalizers, address_of, is_terminating, last_change
+from steps.cluster.model.operator.names import POD_FINALIZERS
 from steps.cluster.operations.repair.state import Pod
 
 CONTAINER = "mysql"
-FINALIZERS = ("mysql.oracle.com/membership", "kopf.zalando.org/KopfFinalizerMarker")
-"""The finalizers that the operator puts on a server's pod."""
 
 HEARTBEAT_AGE = timedelta(minutes=9)
 """Maximum age of a node's status. By default, a kubelet posts an unchanged status every five minutes, and adds up to
@@ -73,5 +72,5 @@ def judge_pod(pod: Object | None, nodes: dict[str, str] | None, now: datetime) -
         is_on_lost_node=is_on_lost_node(pod),
         changing=changing,
         terminating=is_terminating(pod),
-        stuck=stopped and any(name in FINALIZERS for name in abandoning_finalizers(pod, now)),
+        stuck=stopped and any(name in POD_FINALIZERS for name in abandoning_finalizers(pod, now)),
     )

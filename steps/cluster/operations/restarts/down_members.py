@@ -13,8 +13,8 @@ from steps.cluster.locks.record import read_annotation, rebuild_advice
 from steps.cluster.locks.waiting_rollback import waiting
 from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
+from steps.cluster.model.operator.names import POD_FINALIZERS
 from steps.cluster.model.spec.innodbcluster import pod_name
-from steps.cluster.operations.repair.pods import FINALIZERS
 from steps.cluster.operations.restarts.restart_plan import server_instance
 from steps.cluster.state.topology import RECOVERING
 from steps.cluster.state.waiting import ClusterSnapshot, wait_until
@@ -96,7 +96,7 @@ def release_stopped(kube: Kube, pods: Iterable[Object]) -> None:
     """
     for pod in pods:
         finalizers = Meta(pod).finalizers
-        others = [each for each in finalizers if each not in FINALIZERS]
+        others = [each for each in finalizers if each not in POD_FINALIZERS]
         if is_terminating(pod) and others != finalizers and not server_instance(pod).container:
             with suppress(NotFound, Conflict):
                 patch = {"metadata": {"finalizers": others or None}}

@@ -18,13 +18,11 @@ from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.state.cluster_set import query_metadata
+from steps.cluster.state.operator.creation_record import CREATION_ANNOTATION
 from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import StepError
 
 INSTANCES_SQL = "SELECT mysql_server_uuid FROM mysql_innodb_cluster_metadata.instances"
-
-CREATION_ANNOTATION = "kopf.zalando.org/on_pod_create"
-"""Annotation that kopf (the operator's framework) keeps on a new pod until the pod's creation handler has finished."""
 
 
 @dataclass(frozen=True)

@@ -15,8 +15,8 @@ from steps.cluster.locks.waiting_rollback import waiting
 from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.data_volumes import size_in_spec, size_request, spec_with_size
+from steps.cluster.model.operator.names import POD_FINALIZERS
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
-from steps.cluster.operations.repair.pods import FINALIZERS
 from steps.cluster.operations.restarts.down_members import wait_for_members
 from steps.core import advice
 from steps.core.errors import Incomplete, Refused, StepError, TimedOut
@@ -372,7 +372,9 @@ def test_cure_or_rollback_releases_only_deleted_and_stopped_pods(kube):
     servers = Servers(kube)
     for ordinal, container in enumerate((CRASHED, RUNNING, CRASHED)):
         servers.set_status(ordinal, container, ready=False)
-        kube.patch("pods", f"{servers.name}-{ordinal}", {"metadata": {"finalizers": [*FINALIZERS, "example.com/x"]}})
+        kube.patch(
+            "pods", f"{servers.name}-{ordinal}", {"metadata": {"finalizers": [*POD_FINALIZERS, "example.com/x"]}}
+        )
         if ordinal < 2:
             kube.delete("pods", f"{servers.name}-{ordinal}")
     wait_for_members(ClusterHandle(kube, servers.name, login_as("root", "")), 0)

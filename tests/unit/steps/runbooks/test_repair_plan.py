@@ -6,8 +6,9 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.model.operator.names import POD_FINALIZERS
 from steps.cluster.operations.repair.plan import Kind, RepairPlan, Request, make_plan
-from steps.cluster.operations.repair.pods import FINALIZERS, judge_pod, node_problem
+from steps.cluster.operations.repair.pods import judge_pod, node_problem
 from steps.cluster.operations.repair.state import FORCING, Pod, Status, Survey
 from steps.cluster.state.cluster_set import ClusterSet
 from steps.cluster.state.topology import Member, View
@@ -354,7 +355,7 @@ def pod_with(state: dict, node: str | None = "n1", **metadata) -> dict:
 
 
 BACK_OFF = {"waiting": {"reason": "CrashLoopBackOff"}}
-DELETED = {"deletionTimestamp": "2026-01-01T11:00:00Z", "finalizers": list(FINALIZERS)}
+DELETED = {"deletionTimestamp": "2026-01-01T11:00:00Z", "finalizers": list(POD_FINALIZERS)}
 
 
 @pytest.mark.parametrize(

@@ -43,9 +43,3 @@ rules:
       - configmaps
     verbs:
       - patch
-  - apiGroups:
-      - argoproj.io
-    resources:
-      - workflows
-    verbs:
-      - list

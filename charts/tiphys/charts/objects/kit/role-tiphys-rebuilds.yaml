@@ -31,6 +31,12 @@ rules:
       - delete
   - apiGroups:
       - ''
+    resources:
+      - pods
+    verbs:
+      - patch
+  - apiGroups:
+      - ''
     resourceNames:
       - tiphys-clusters
     resources:

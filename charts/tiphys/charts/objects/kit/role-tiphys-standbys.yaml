@@ -13,3 +13,9 @@ rules:
       - innodbclusters
     verbs:
       - patch
+  - apiGroups:
+      - argoproj.io
+    resources:
+      - workflows
+    verbs:
+      - list

@@ -42,6 +42,9 @@ subjects:
     name: tiphys-game-days
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount
+    name: tiphys-guards
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
     name: tiphys-incidents
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount

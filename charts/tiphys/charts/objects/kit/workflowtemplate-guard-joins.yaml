@@ -71,7 +71,7 @@ spec:
     runAsUser: 65532
     seccompProfile:
       type: RuntimeDefault
-  serviceAccountName: tiphys-binlogs
+  serviceAccountName: tiphys-guards
   templates:
     - metadata:
         annotations:

@@ -6,7 +6,8 @@ from tests.help.local.operator import inside, member, outside, peers
 from tiphys.local.innodbcluster import names
 from tiphys.local.operator.pod_events import NewPodChecks, PodEvents
 
-NEW = {"metadata": {"annotations": {names.ANNOTATION_CREATION: "{}"}}}
+NEW = {"metadata": {"annotations": {names.ANNOTATION_CREATION: '{"retries": 1, "delayed": "2027-01-01T00:00:30Z"}'}}}
+NOT_DELAYED = {"metadata": {"annotations": {names.ANNOTATION_CREATION: '{"retries": 1}'}}}
 WOKEN = {"metadata": {}}
 JOINED = {"metadata": {"annotations": {names.ANNOTATION_MEMBERSHIP: '{"joinTime": "2027-01-01T00:00:00Z"}'}}}
 ONLINE = member(0, inside(0, peers(0, m0="ONLINE")))
@@ -53,3 +54,7 @@ def test_delay_for_a_new_pod_doubles_up_to_five_minutes():
 
 def test_removal_of_the_annotation_ends_the_delay():
     assert check_times(lambda time: WOKEN if time == 100 else NEW)[:5] == [0, 30, 90, 100, 130]
+
+
+def test_removal_of_the_time_ends_one_delay_and_keeps_the_count():
+    assert check_times(lambda time: NOT_DELAYED if time == 100 else NEW)[:5] == [0, 30, 90, 100, 340]

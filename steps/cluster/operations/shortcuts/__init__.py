@@ -1,0 +1,1 @@
+"""Shortcuts past the operator's timers. Each needs evidence that the operator is done, and otherwise does nothing."""
