@@ -15,14 +15,13 @@ their dumps. Tiphys adds its own ``tiphys.json`` (see :mod:`steps.backups.dump_f
 ``S@V.sql``                The view's definition
 ``S@T@N.tsv.zst``          Chunk N of a table's rows. The last one is ``S@T@@N.tsv.zst``
 ``S@T@P@N.tsv.zst``        Chunk N of partition P
-``….tsv.zst.idx``          The chunk's uncompressed length
+``….tsv.zst.idx``          The chunk's uncompressed length, in dumps of MySQL Shell and of Tiphys before 0.11
 ``….tsv.zst.types``        The types in the chunk's JSON documents, if it needs them (see `json_types`)
 ``@.done.json``            MySQL Shell's completion marker, with row and byte counts (:class:`Done`)
 =========================  =====================================================================
 
-A chunk's ``.idx`` file lists a row boundary after each MiB and ends with the chunk's length.
-Each entry is an 8-byte big-endian offset into the uncompressed rows. This is MySQL Shell's format
-(``modules/util/dump/dump_writer.cc``). Its loader reads only the last entry.
+An ``.idx`` file has 8-byte big-endian offsets into the uncompressed rows, and the last is the chunk's length. MySQL
+Shell 8.4 and later read it only if ``@.done.json`` is missing.
 """
 
 import re
@@ -58,9 +57,6 @@ _RESERVED_SUFFIXES = (".pre", ".triggers", *(f".{kind}" for kind in SEPARATE_FIL
 
 For example, the SQL file of a table named ``t.triggers`` would collide with the triggers file of table ``t``.
 """
-
-INTERVAL = 1024 * 1024
-"""Approximate number of row bytes between index entries."""
 
 ENTRY = 8
 """Size of an index entry in bytes."""
@@ -403,29 +399,3 @@ def chunk_length(file: str, index: bytes) -> int:
     if not index or len(index) % ENTRY:
         raise InvalidDump(f"{file} has {len(index)} bytes, expected a multiple of {ENTRY}. The dump is damaged.")
     return int.from_bytes(index[-ENTRY:], "big")
-
-
-class ChunkIndex:
-    """Builds the index of one chunk while its rows are written. `length` is the number of bytes added so far."""
-
-    def __init__(self) -> None:
-        self.length = 0
-        self._entries: list[int] = []
-        self._next = INTERVAL
-
-    def add(self, rows: bytes | memoryview) -> None:
-        """Add the next block of row data, which may end in the middle of a row."""
-        begin, self.length = self.length, self.length + len(rows)
-        while self.length >= self._next:
-            # Find the end of the first row that reaches the next multiple of `INTERVAL`.
-            # If the next multiple of `INTERVAL` lies in an earlier block, search from the start of this block.
-            offset = max(0, self._next - begin - 1)
-            newline = bytes(rows[offset:]).find(b"\n")
-            if newline < 0:
-                return
-            end = begin + offset + newline + 1
-            self._entries.append(end)
-            self._next = (end // INTERVAL + 1) * INTERVAL
-
-    def dump(self) -> bytes:
-        return b"".join(entry.to_bytes(ENTRY, "big") for entry in (*self._entries, self.length))

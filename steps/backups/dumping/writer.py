@@ -14,7 +14,7 @@ from types import TracebackType
 import zstandard
 
 from steps.backups.dump_format.key_ranges import KeyRange
-from steps.backups.dump_format.layout import SUFFIX, Chunk, ChunkIndex
+from steps.backups.dump_format.layout import Chunk
 from steps.backups.dump_format.manifest import MANIFEST, File, Manifest
 from steps.backups.dump_format.packs import PackWriter, is_packable
 from steps.backups.dump_format.result_set import Block
@@ -234,17 +234,12 @@ class _ChunkStream:
     def __init__(self, writer: BackupWriter, chunk: Chunk, keys: KeyRange | None = None) -> None:
         self.writer, self.keys = writer, keys
         self.upload = writer.upload(chunk.file)
-        self.index = ChunkIndex()
+        self.length = 0  # Before compression.
         self.rows = 0
         self.whole = True
         self._is_streaming = False
         self._row_hash = RowHash(uses_blake3=True)
         self._compressor = zstandard.ZstdCompressor(level=COMPRESSION_LEVEL).compressobj()
-
-    @property
-    def length(self) -> int:
-        """Uncompressed bytes written so far."""
-        return self.index.length
 
     def end_row(self, block: Block) -> Block:
         """Complete a partly written row with the first bytes of `block`, and return the rest of the block.
@@ -266,12 +261,12 @@ class _ChunkStream:
             self._is_streaming = True
             self.upload.write(compressed)
         self._row_hash.update(block.data)
-        self.index.add(block.data)
+        self.length += len(block.data)
         self.rows += block.rows
         self.writer.advance(block.rows)
 
     def finish(self, chunk: Chunk) -> None:
-        """Complete the upload under the file name of `chunk`, and write the chunk's ``.idx`` file."""
+        """Complete the upload under the file name of `chunk`."""
         self.upload.key = self.upload.key if self.upload.begun else self.writer.prefix + chunk.file
         name = self.upload.key.removeprefix(self.writer.prefix)
         if self._is_streaming:
@@ -282,7 +277,6 @@ class _ChunkStream:
         keys = None if self.keys is None else self.keys.to_json()
         file = replace(self.writer.files[name], rows=self.rows, data_bytes=self.length, keys=keys)
         self.writer._record(name, self._row_hash.added_to(file))
-        self.writer.put(name + SUFFIX, self.index.dump())
 
 
 class SmallFiles:

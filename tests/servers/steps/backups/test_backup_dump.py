@@ -17,7 +17,7 @@ import zstandard
 from blake3 import blake3
 
 from steps.backups.dump_format import ddl_writer, layout
-from steps.backups.dump_format.layout import backup_prefix, chunk_length
+from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.reread import reread_chunk
 from steps.backups.dump_format.server_schema import Selection
@@ -208,7 +208,7 @@ def test_manifest_has_the_size_hash_and_row_count_of_every_file(shop: tuple[Mani
         if name.endswith(".zst"):
             rows = rows_of(content)
             assert (len(rows), rows.count(b"\n")) == (described.data_bytes, described.rows)
-            assert chunk_length(name, files[f"{name}.idx"]) == len(rows)
+            assert layout.Done.parse(files[layout.DONE]).chunk_bytes[name] == len(rows), "MySQL Shell needs this"
     assert manifest.rows == 9100 and manifest.keyless == []
 
 

@@ -80,7 +80,7 @@ def five_hangs(seconds, name):
         Fault("PUT", rf"{name}.*partNumber=2", stall=seconds),
         Fault("PUT", rf"{name}.*partNumber=3", late=seconds),
         Fault("POST", rf"{name}.*uploadId", late=seconds),
-        Fault("PUT", r"(\.idx|redo-copy\.\d+\.zst)$", late=seconds),
+        Fault("PUT", r"(@\.done\.json|redo-copy\.\d+\.zst)$", late=seconds),
     ]
 
 

@@ -190,10 +190,10 @@ def test_corrupt_file_is_reported(world: BackedUpServer, change: Any) -> None:
 
 
 def test_missing_and_truncated_files_are_reported(world: BackedUpServer, change: Any) -> None:
-    first, second = chunk(world), chunk(world) + ".idx"
+    first = chunk(world)
     content = world.bucket.get(world.folder + first)
     change(first, content[:-1])
-    change(second, None) if second in world.manifest.files else change("@.users.sql", None)
+    change("@.users.sql", None)
     found = world.objects()
     assert found.pop(first) == f"has {len(content) - 1} bytes, but tiphys.json lists {len(content)}"
     ((_, reason),) = found.items()
