@@ -125,8 +125,9 @@ def dependents_first(schemas: Sequence[SchemaPlan]) -> list[tuple[str, ViewPlan]
     }
     users: dict[_ViewKey, list[_ViewKey]] = {key: [] for key in views}
     for user, view in views.items():
-        for used in _possible_views(user[0], view.ddl) & views.keys() - {user}:
-            users[used].append(user)
+        for used in _possible_views(user[0], view.ddl):
+            if used in views and used != user:
+                users[used].append(user)
     # Dependencies are guessed from names and may appear to form a cycle, which a depth-first search tolerates.
     ordered: list[_ViewKey] = []
     visited: set[_ViewKey] = set()

@@ -8,7 +8,7 @@ from typing import NoReturn
 lazy import yaml
 
 from steps.clients.kube.config_maps import config_map_data
-from steps.clients.mysql.name_pattern import NamePattern, split_name
+from steps.clients.mysql.name_pattern import NamePattern, PatternIndex, split_name
 from steps.clients.mysql.tokens import tokenize
 from steps.cluster.model.client import Kube
 from steps.core.errors import BadParameters
@@ -65,13 +65,14 @@ class Entry:
 
 
 class Rules:
-    """The content of `FILE`. Names are indexed, because thousands of tables may each have an entry."""
+    """The content of `FILE`. The entries are indexed, because thousands of tables may each have one."""
 
     def __init__(self, config_map: str, entries: Sequence[Entry], keep_types: frozenset[str]) -> None:
         self.config_map = config_map
         self.entries = entries
         self.keep_types = keep_types
         self._patterns = [each for each in entries if not each.pattern.is_name]
+        self._index = PatternIndex([each.pattern for each in self._patterns])
         self._named: dict[tuple[str, str], list[Entry]] = {}
         for entry in entries:
             if entry.pattern.is_name:
@@ -79,7 +80,7 @@ class Rules:
 
     def entries_for(self, schema: str, table: str) -> list[Entry]:
         named = [*self._named.get((schema, table), ()), *self._named.get((schema, ""), ())]
-        return named + [each for each in self._patterns if each.pattern.has_table(schema, table)]
+        return named + [self._patterns[position] for position in self._index.matching(schema, table)]
 
 
 def rule_for(entries: Sequence[Entry], column: str) -> Rule | None:

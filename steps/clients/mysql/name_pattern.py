@@ -2,7 +2,8 @@
 
 import glob
 import re
-from collections.abc import Iterable
+from collections import Counter
+from collections.abc import Iterable, Sequence
 from difflib import get_close_matches
 from fnmatch import fnmatchcase
 
@@ -75,6 +76,12 @@ class NamePattern:
         """The wildcard characters outside backticks."""
         return set("*?[") & set(re.sub(r"`[^`]*`", "", self.text))
 
+    @property
+    def fragments(self) -> list[str]:
+        """Literal texts that occur in ``schema.table`` for every table that the pattern matches."""
+        before_brackets = self.text.partition("[")[0]
+        return re.split(r"[*?`]", before_brackets)
+
     def has_schema(self, schema: str) -> bool:
         """Return whether the pattern matches a whole schema."""
         return any(table is None and fnmatchcase(schema, pattern) for pattern, table in self.readings)
@@ -94,6 +101,29 @@ class NamePattern:
                 for pattern, table_pattern in self.readings
             )
         )
+
+
+class PatternIndex:
+    """Finds the patterns that match a table, without trying each of thousands.
+
+    Each pattern is filed under the fragment that the fewest others share.
+    """
+
+    def __init__(self, patterns: Sequence[NamePattern]) -> None:
+        self._patterns = patterns
+        self._by_fragment: dict[str, list[int]] = {}
+        uses = Counter(fragment for pattern in patterns for fragment in pattern.fragments)
+        for position, pattern in enumerate(patterns):
+            rarest = min(filter(None, pattern.fragments), key=lambda each: (uses[each], -len(each)), default="")
+            self._by_fragment.setdefault(rarest, []).append(position)
+        self._lengths = set(map(len, self._by_fragment))
+
+    def matching(self, schema: str, table: str) -> list[int]:
+        """Return the positions of the patterns that match a table, in ascending order."""
+        name = f"{schema}.{table}"
+        fragments = {name[at : at + length] for length in self._lengths for at in range(len(name) - length + 1)}
+        candidates = [position for each in fragments for position in self._by_fragment.get(each, ())]
+        return sorted(position for position in candidates if self._patterns[position].has_table(schema, table))
 
 
 def like_pattern(pattern: str) -> re.Pattern[str]:

@@ -1,7 +1,7 @@
 """Records the statements of one account from performance_schema, whichever program sends them."""
 
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from steps.clients.mysql.connection import Connection, query
 
@@ -44,7 +44,7 @@ class Executed:
     error_number: int
     error: str
     algorithm: str
-    extra_bytes: int
+    extra_bytes: int = 0
 
     @property
     def seconds(self) -> float:
@@ -65,7 +65,8 @@ class Recorder:
             enable = "UPDATE performance_schema.setup_instruments SET enabled = 'YES', timed = 'YES' WHERE name LIKE %s"
             query(admin, enable, [pattern])
         query(admin, "UPDATE performance_schema.setup_consumers SET enabled = 'YES' WHERE name LIKE 'events_sta%'")
-        self._sizes = dict(query(admin, _SIZES))
+        self._space = _DiskSpace(admin)
+        self._unmeasured: list[Executed] = []
         self.skip_earlier()
 
     def skip_earlier(self) -> None:
@@ -74,13 +75,10 @@ class Recorder:
         self._offset = time.monotonic() - self._seen / _PICOSECONDS
 
     def collect(self) -> None:
-        """Add the statements that have ended since the last call. The longest gets the disk space of all of them."""
+        """Add the statements that have ended since the last call."""
         if not (rows := query(self._admin, _FINISHED, [self._seen])):
             return
         stages = query(self._admin, _STAGES, [self._seen])
-        sizes = dict(query(self._admin, _SIZES))
-        growth = sum(max(0, size - self._sizes.get(space, 0)) for space, size in sizes.items())
-        longest = max(rows, key=lambda row: row[1] - row[0])
         for row in rows:
             start, end, sql, affected, error_number, error = row
             passed = {name for at, name in stages if start <= at <= end}
@@ -92,11 +90,37 @@ class Recorder:
                 error_number=error_number,
                 error=error or "",
                 algorithm=next((algorithm for stage, algorithm in _ALGORITHMS.items() if stage in passed), ""),
-                extra_bytes=growth if row is longest else 0,
             )
-            self.statements.append(executed)
+            self._unmeasured.append(executed)
         self.count += len(rows)
         self._seen = rows[-1][1]
-        self._sizes = sizes
-        notable = sorted(self.statements, key=lambda each: (bool(each.error), each.seconds))[-MOST_STATEMENTS:]
+        # A measurement reads every tablespace. Quick statements share one, so that it never costs more than they do.
+        if sum(each.seconds for each in self._unmeasured) >= self._space.seconds:
+            self.measure()
+
+    def measure(self) -> None:
+        """Move the collected statements to `statements`. The longest gets the disk space of all of them."""
+        if not self._unmeasured:
+            return
+        *others, longest = sorted(self._unmeasured, key=lambda each: each.seconds)
+        self._unmeasured = []
+        statements = [*self.statements, *others, replace(longest, extra_bytes=self._space.growth())]
+        notable = sorted(statements, key=lambda each: (bool(each.error), each.seconds))[-MOST_STATEMENTS:]
         self.statements = sorted(notable, key=lambda each: each.started)
+
+
+class _DiskSpace:
+    """The sizes of a server's tablespaces. `seconds` is the time that their last reading took."""
+
+    def __init__(self, admin: Connection) -> None:
+        self._admin = admin
+        self._sizes: dict[int, int] = {}
+        self.seconds = 0.0
+        self.growth()
+
+    def growth(self) -> int:
+        """Return the size of the tablespaces that are new since the last call, plus the growth of the others."""
+        started = time.monotonic()
+        earlier, self._sizes = self._sizes, dict(query(self._admin, _SIZES))
+        self.seconds = time.monotonic() - started
+        return sum(max(0, size - earlier.get(space, 0)) for space, size in self._sizes.items())

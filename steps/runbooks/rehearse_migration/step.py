@@ -177,6 +177,7 @@ def _measure(server: Target, login: Login, migration: SqlMigration | TemplateMig
     with server.session() as admin, writing(connect, ACCOUNT) as waits:
         recorder = Recorder(admin, ACCOUNT)
         failure = migration.run(login, recorder)
+        recorder.measure()
     statements = [StatementResult.of(each, waits) for each in recorder.statements]
     longest = max((each.seconds for each in waits), default=0.0)
     return _Measurement(failure, statements, recorder.count, round(longest, 3))
