@@ -16,6 +16,7 @@ from steps.core.terminal import EscapingStream, standard_streams, unescaped
 from steps.core.termination import skip_collection_at_exit
 from tiphys.kubeconfig_options import inherited
 from tiphys.target import naming_target
+lazy from steps.core import compiled
 lazy from tiphys.suggest import nearest
 
 PLATFORM = "tiphys.commands.platform"
@@ -132,6 +133,8 @@ class LazyGroup(click.Group):
 def _show_version(ctx: click.Context, _parameter: click.Parameter, requested: bool) -> None:
     if requested and not ctx.resilient_parsing:
         click.echo(f"tiphys {version('tiphys')}")
+        if not compiled.is_compiled():
+            click.echo(click.wrap_text(f"Warning: {compiled.SLOWNESS} {compiled.REMEDY}"), err=True)
         ctx.exit()
 
 

@@ -24,6 +24,7 @@ lazy from tiphys.doctor import (
     check_delegation,
     check_notifications,
     check_parts,
+    check_program,
     check_quota,
     check_reports,
     check_step_image,
@@ -146,6 +147,7 @@ def _examine(
         ),
         check_image(),
         map(check_notifications.check, [kube]),
+        check_program.check(),
     )
     return (
         check_parts.for_helm(item) if found.helm_release else item.for_namespace(kube.namespace) for item in results

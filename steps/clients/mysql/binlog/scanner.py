@@ -23,6 +23,7 @@ from steps.clients.mysql.binlog.events import HEADER, BinlogReader, Event, Trans
 from steps.clients.mysql.binlog.rows import TABLE_ID, TableMap, read_table_map
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.core.byte_map import ByteMap
+from steps.core.compiled import warn_if_slow
 from steps.core.timestamps import from_microseconds
 
 USES_BATCHES = event_loops.__file__.endswith(tuple(EXTENSION_SUFFIXES))
@@ -136,6 +137,7 @@ class Scanner(BinlogReader):
         Raises:
             CorruptBinlog: A checksum is wrong, or the sequence of events is invalid.
         """
+        warn_if_slow()
         items = iter(self)
         block = _Block(self._file, screen) if USES_BATCHES else None
         self.index = 0

@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from steps.core import byte_map
+from steps.core import byte_map, compiled
 from tests.help import PROJECT
 from tests.help.uncompiled import uncompiled
 
@@ -34,3 +34,7 @@ def test_byte_map_behaves_like_a_dictionary(module):
         oracle[key, tag] = value
     with pytest.raises(IndexError):
         tested.get(b"short", 0, 6, 0)
+
+
+def test_every_compiled_module_is_checked():
+    assert [PROJECT / f"{name.replace('.', '/')}.py" for name in compiled.MODULES] == SOURCES
