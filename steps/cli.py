@@ -1,10 +1,12 @@
 """The `step` program, which has one subcommand per step and imports each on demand."""
 
+import sys
 from typing import Any
 
 import click
 
-from steps.core.registry import COMMANDS, find_step
+from steps.core.lazy_imports import import_lazily
+from steps.core.registry import COMMANDS, find_step, is_timed
 from steps.core.termination import exiting_despite_threads, skip_collection_at_exit
 lazy from steps.core.declare import StepCommand
 lazy from steps.core.errors import StepError
@@ -20,6 +22,8 @@ class LazyGroup(click.Group):
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         """Run the group as the process's main program."""
         skip_collection_at_exit()
+        if not any(map(is_timed, sys.argv[1:2])):
+            import_lazily()
         with exiting_despite_threads():
             return super().__call__(*args, **kwargs)
 

@@ -12,6 +12,7 @@ lazy from importlib.metadata import version
 import click
 
 from steps.core.errors import StepError
+from steps.core.lazy_imports import import_lazily
 from steps.core.terminal import EscapingStream, standard_streams, unescaped
 from steps.core.termination import skip_collection_at_exit
 from tiphys.kubeconfig_options import inherited
@@ -180,6 +181,8 @@ def cli(home: Path | None) -> None:
 def main(argv: Sequence[str] | None = None) -> None:
     """Run the CLI with `argv`, or with the process's arguments if it is None."""
     skip_collection_at_exit()
+    if argv is None:
+        import_lazily()
     try:
         with standard_streams(EscapingStream):
             cli.main(args=list(argv) if argv is not None else None, prog_name="tiphys")

@@ -2,7 +2,7 @@
 
 from pkgutil import resolve_name
 
-from steps.core.runbook import runbook_modules
+from steps.core.runbook import Disruption, effects, runbook_modules
 lazy from steps.core.declare import StepCommand
 
 _SHARED_STEPS = {
@@ -24,6 +24,15 @@ COMMANDS: dict[str, tuple[str, str]] = _SHARED_STEPS | {
     name: entry for module in runbook_modules() for name, entry in getattr(module, "STEPS", {}).items()
 }
 """Import path and one-line help of each command. The help is duplicated so that `--help` need not import the steps."""
+
+_TIMED_STEPS = ("cut-over", "demote-cluster", "rehearse-migration")
+"""The steps that measure or cause a pause in writes, although they disrupt no server."""
+
+
+def is_timed(name: str) -> bool:
+    """Return whether a step has a phase in which loading a module would prolong a pause, or distort its measurement."""
+    is_disruptive = effects().get(name, Disruption.NONE) not in (Disruption.NONE, Disruption.CREATE)
+    return is_disruptive or name in _TIMED_STEPS
 
 
 def find_step(name: str) -> StepCommand:
