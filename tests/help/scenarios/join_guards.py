@@ -53,7 +53,7 @@ def guarding_all_clusters(kube):
                         reconcile_guard_events(ClusterHandle(kube, each.name))
         keep_only(set())
 
-    thread = threading.Thread(target=run, daemon=True)
+    thread = threading.Thread(target=run, name="join-guard", daemon=True)
     thread.start()
     try:
         with _guards_marked_as_steps():

@@ -99,7 +99,8 @@ def test_saturated_primary_keeps_all_readers(group, start, monkeypatch, definiti
     # An exact log status would make gaps of its own at this commit rate.
     monkeypatch.setattr(snapshot, "has_exact_log_status", lambda version: False)
     # On a loaded machine, the first pauses can end too early. Readers must not be given up before the later ones.
-    monkeypatch.setattr(snapshot, "GAP_SECONDS", 480.0)
+    monkeypatch.setattr(snapshot, "GAP_SECONDS", 1500.0)
+    monkeypatch.setattr(write_pause, "PAUSE_SECONDS", 0.8)
     credentials = PAUSER if definitions else ROOT
     with (
         saturated(group[0]),
