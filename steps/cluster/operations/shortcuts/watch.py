@@ -11,6 +11,7 @@ from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.shortcuts.early_join import is_safe_to_add, postponed_pods, wake_operator
 from steps.cluster.operations.shortcuts.early_shutdown import released_servers, shut_down
 from steps.core.log import log
+from steps.core.threads import in_background
 
 POLL_SECONDS = 1.0
 
@@ -23,17 +24,13 @@ def skipping_timers(cluster: ClusterHandle, is_needed: Callable[[], bool] = lamb
         is_needed: Whether to read the pods now. A permanent run reads them only while a member is missing.
     """
     shortcuts = Shortcuts(cluster, is_needed)
-    stopped = threading.Event()
 
-    def watch() -> None:
+    def watch(stopped: threading.Event) -> None:
         while not stopped.wait(POLL_SECONDS):
             shortcuts.take()
 
-    threading.Thread(target=watch, name="shortcuts", daemon=True).start()
-    try:
+    with in_background(watch):
         yield
-    finally:
-        stopped.set()
 
 
 class Shortcuts:
