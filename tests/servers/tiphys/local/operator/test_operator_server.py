@@ -129,7 +129,7 @@ def test_server_is_configured_from_an_empty_folder_to_a_group(socket: str, monke
         group.bootstrap(ADDRESS, admin, recovery, GROUP)
 
     # The passwords of a server that is in a group are never reset.
-    with pytest.raises(ServerNotReady, match="in a group"):
+    with pytest.raises(ServerNotReady, match="access is denied for mysqladmin"):
         configure(ADDRESS, socket, ROOT, Account("mysqladmin", "third"), RECOVERY)
 
     # Operator 9.1 creates no ClusterSet, and its transactions have no tag.
