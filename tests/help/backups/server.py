@@ -66,13 +66,13 @@ def standalone_connection(server: Server) -> Iterator[Any]:
 
 
 @contextmanager
-def lone_server(folder: Path, address: str) -> Iterator[Server]:
+def lone_server(folder: Path, address: str, settings: str = "") -> Iterator[Server]:
     """Run a server that is not in a replication group."""
     mysql_packages.ensure()
     (server_folder := folder / "mysqld").mkdir(parents=True)
     ports = free_ports(1)
     server = Server(server_folder, address, 7, ports, ports[0])
-    (server_folder / "my.cnf").write_text(SETTINGS + QUICK)
+    (server_folder / "my.cnf").write_text(SETTINGS + QUICK + settings)
     try:
         server.start()
         server.wait()

@@ -9,7 +9,7 @@ from steps.cluster.state.operator.creation_record import CREATION_ANNOTATION
 HOOK = "sleep 60 && mysqladmin -ulocalroot shutdown"
 PAST = "2020-01-01T00:00:30.052174+00:00"
 FUTURE = "2099-01-01T00:00:30.052174+00:00"
-STARTED = (CONFIGURED_CONDITION, "ContainersReady")
+STARTED = (CONFIGURED_CONDITION, "ContainersReady", "Ready")
 
 
 def kopf_record(next_attempt=FUTURE, *, success=False, failure=False):

@@ -12,10 +12,11 @@ from tests.help.local.platform import own_subnet
 
 pytestmark = pytest.mark.slow
 QUICK = 300
+HISTORY = "performance_schema_events_statements_history_long_size=1000"
 
 
 def test_quick_statements_share_a_measurement_and_no_space_is_missed(tmp_path):
-    with lone_server(tmp_path, f"{own_subnet(98)}.85") as server, closing(server.connect()) as admin:
+    with lone_server(tmp_path, f"{own_subnet(98)}.85", HISTORY) as server, closing(server.connect()) as admin:
         recorder = statements.Recorder(admin, "root")
         growth = mock.patch.object(recorder._space, "growth", wraps=recorder._space.growth)
         with closing(server.connect()) as migration, growth as measured:

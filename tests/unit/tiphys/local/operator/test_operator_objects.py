@@ -85,7 +85,10 @@ def test_names_labels_and_owners_are_those_of_the_real_operator() -> None:
     gates = [gate["conditionType"] for gate in template["spec"]["readinessGates"]]
     assert gates == ["mysql.oracle.com/configured", "mysql.oracle.com/ready"]
     assert template["spec"]["terminationGracePeriodSeconds"] == 120
-    assert "sleep 7;" in template["spec"]["containers"][1]["lifecycle"]["preStop"]["exec"]["command"][2]
+    assert (
+        "sleep 7 && mysqladmin -ulocalroot shutdown"
+        in template["spec"]["containers"][1]["lifecycle"]["preStop"]["exec"]["command"][2]
+    )
     ports = {port["port"]: port["targetPort"] for port in objects.services(SPEC)[1]["spec"]["ports"]}
     assert ports == {
         3306: 6446,
