@@ -31,7 +31,7 @@ class CreationRecord:
         try:
             fields = json.loads(Meta(pod).annotations[CREATION_ANNOTATION])
             text = fields.get(_NEXT_ATTEMPT)
-            # kopf writes UTC, before 1.37 without saying so.
+            # kopf writes UTC, so a time without a zone is taken as UTC too.
             return cls(fields, datetime.fromisoformat(text).replace(tzinfo=UTC) if text else None)
         except KeyError, ValueError, TypeError, AttributeError:
             return None
