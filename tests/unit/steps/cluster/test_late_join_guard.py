@@ -19,7 +19,7 @@ GROUP = "8a94f357-aab4-11df-86ab-c80aa9420000"
 )
 def test_guard_does_not_write_while_a_member_that_it_missed_recovers(monkeypatch, polls, writes):
     """Each poll has the number of tagged transactions, and the recovering members."""
-    rows = [[(f"{GROUP}:1-9:mysqlsh:1-{tagged}", GROUP, 0, recovering)] for tagged, recovering in polls]
+    rows = [[(f"{GROUP}:1-9:mysqlsh:1-{tagged}", GROUP, 0, 2, recovering)] for tagged, recovering in polls]
     written = []
 
     def query(connection, sql):

@@ -35,7 +35,7 @@ async def test_version_change_updates_only_images_and_configuration(own_api: Api
         pod = servers["spec"]["template"]["spec"]
         containers = [*pod["containers"], *pod["initContainers"]]
         assert {container["image"].rpartition(":")[2] for container in containers} == {"9.7.4"}
-        assert "sleep 5;" in str(pod), "only the images change"
+        assert "sleep 5 &&" in str(pod), "only the images change"
         routers = await kube.get("deployments", "demo-router", "tiphys")
         assert routers["spec"]["template"]["spec"]["containers"][0]["image"].endswith(":9.7.4")
         assert routers["spec"]["replicas"] == 1
