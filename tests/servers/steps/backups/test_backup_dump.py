@@ -141,7 +141,8 @@ def test_reference_dump_loads_with_the_expected_checksums(
 
 def test_file_names_match_mysql_shell(shop: tuple[Manifest, dict[str, bytes]]) -> None:
     manifest, files = shop
-    assert set(files) - {MANIFEST} == {file.name for file in SAMPLE_DUMP.iterdir()} - {"README.md"}
+    needed = {file.name for file in SAMPLE_DUMP.iterdir() if file.suffix not in (".md", ".idx")}
+    assert set(files) - {MANIFEST} == needed
     assert Manifest.parse(files[MANIFEST]) == manifest and manifest.include == ("shop",)
 
 

@@ -65,8 +65,8 @@ class FakeKube:
             code = process.wait(timeout)
             return ExecResult(code, process.stdout.read(), process.stderr.read())
 
-    def annotate(self, resource: str, name: str, annotations: dict[str, None]) -> None:
-        assert set(annotations.values()) == {None}
+    def get(self, resource: str, name: str) -> dict[str, Any]:
+        return self.find(resource, name)
 
     def find(self, resource: str, name: str) -> dict[str, Any]:
         return {"metadata": {"name": name}}
