@@ -26,6 +26,10 @@ def crash_count(pod: Object, container: str = SERVER_CONTAINER) -> int:
     return int(server.get("restartCount") or 0) + has_ended if _exit_code(pod, container) else 0
 
 
+def is_running(pod: Object, container: str = SERVER_CONTAINER) -> bool:
+    return "running" in (server_status(pod, container).get("state") or {})
+
+
 def was_oom_killed(pod: Object) -> bool:
     return _last_exit(pod).get("reason") == "OOMKilled"
 

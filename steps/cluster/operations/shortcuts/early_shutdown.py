@@ -12,7 +12,7 @@ from steps.clients.kube.pods import address_of, is_terminating, name_of
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.names import POD_FINALIZERS
-from steps.cluster.model.operator.server_container import SERVER_CONTAINER, server_status
+from steps.cluster.model.operator.server_container import SERVER_CONTAINER, is_running
 from steps.cluster.state.topology import query_view
 from steps.core.documents import lookup
 from steps.core.log import log
@@ -31,17 +31,13 @@ def released_servers(pods: Sequence[Object]) -> list[Object]:
     deleted = [pod for pod in pods if is_terminating(pod)]
     if any(finalizer in POD_FINALIZERS for pod in deleted for finalizer in Meta(pod).finalizers):
         return []
-    return [pod for pod in deleted if _has_operator_hook(pod) and _is_running(pod)]
+    return [pod for pod in deleted if _has_operator_hook(pod) and is_running(pod)]
 
 
 def _has_operator_hook(pod: Object) -> bool:
     server = next(each for each in pod["spec"]["containers"] if each["name"] == SERVER_CONTAINER)
     command = lookup(server, "lifecycle", "preStop", "exec", "command") or []
     return _OPERATOR_HOOK.fullmatch(" ".join(command)) is not None
-
-
-def _is_running(pod: Object) -> bool:
-    return "running" in (server_status(pod).get("state") or {})
 
 
 def shut_down(cluster: ClusterHandle, pod: Object) -> bool:

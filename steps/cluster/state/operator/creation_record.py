@@ -12,6 +12,7 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
+from steps.core.timestamps import require_time
 
 CREATION_ANNOTATION = "kopf.zalando.org/on_pod_create"
 
@@ -31,8 +32,7 @@ class CreationRecord:
         try:
             fields = json.loads(Meta(pod).annotations[CREATION_ANNOTATION])
             text = fields.get(_NEXT_ATTEMPT)
-            # kopf writes UTC, so a time without a zone is taken as UTC too.
-            return cls(fields, datetime.fromisoformat(text).replace(tzinfo=UTC) if text else None)
+            return cls(fields, require_time(text) if text else None)
         except KeyError, ValueError, TypeError, AttributeError:
             return None
 

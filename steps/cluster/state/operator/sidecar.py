@@ -14,7 +14,7 @@ from steps.clients.kube.pods import has_condition, is_terminating, name_of
 from steps.clients.mysql.error_numbers import CANNOT_CONNECT, LOGIN_DENIED, READ_ONLY, UNKNOWN_HOST
 from steps.cluster.model.client import Kube
 from steps.cluster.model.operator.names import CONFIGURED_CONDITION
-from steps.cluster.model.operator.server_container import crash_count, server_status
+from steps.cluster.model.operator.server_container import crash_count, is_running
 from steps.cluster.model.operator.version import SIDECAR
 from steps.core.errors import StepError
 from steps.core.polling import now
@@ -89,7 +89,7 @@ def setup_failures(kube: Kube, pods: Iterable[Object], exits: int = CRASH_LOOP_E
 
 
 def _read_failure(kube: Kube, pod: Object) -> SetupFailure | None:
-    is_retrying = "running" in (server_status(pod, SIDECAR).get("state") or {})
+    is_retrying = is_running(pod, SIDECAR)
     try:
         text = kube.log(name_of(pod), SIDECAR, lines=_LOG_LINES, previous=is_retrying)
     except Forbidden:
