@@ -67,6 +67,7 @@ class Recorder:
         query(admin, "UPDATE performance_schema.setup_consumers SET enabled = 'YES' WHERE name LIKE 'events_sta%'")
         self._space = _DiskSpace(admin)
         self._unmeasured: list[Executed] = []
+        self._unmeasured_seconds = 0.0
         self.skip_earlier()
 
     def skip_earlier(self) -> None:
@@ -92,10 +93,11 @@ class Recorder:
                 algorithm=next((algorithm for stage, algorithm in _ALGORITHMS.items() if stage in passed), ""),
             )
             self._unmeasured.append(executed)
+            self._unmeasured_seconds += executed.seconds
         self.count += len(rows)
         self._seen = rows[-1][1]
         # A measurement reads every tablespace. Quick statements share one, so that it never costs more than they do.
-        if sum(each.seconds for each in self._unmeasured) >= self._space.seconds:
+        if self._unmeasured_seconds >= self._space.seconds:
             self.measure()
 
     def measure(self) -> None:
@@ -104,6 +106,7 @@ class Recorder:
             return
         *others, longest = sorted(self._unmeasured, key=lambda each: each.seconds)
         self._unmeasured = []
+        self._unmeasured_seconds = 0.0
         statements = [*self.statements, *others, replace(longest, extra_bytes=self._space.growth())]
         notable = sorted(statements, key=lambda each: (bool(each.error), each.seconds))[-MOST_STATEMENTS:]
         self.statements = sorted(notable, key=lambda each: each.started)
