@@ -2,6 +2,7 @@
 
 import base64
 import os
+from contextlib import contextmanager
 
 from steps.backups.key_policy import KEY_RECORD, RETIRED, SECRET, USED
 
@@ -15,3 +16,15 @@ def retire_key(kube) -> None:
     kube.delete("secrets", SECRET)
     used = (kube.get("configmaps", KEY_RECORD).get("data") or {}).get(USED, "unrecorded")
     kube.patch("configmaps", "tiphys-settings", {"data": {RETIRED: used}})
+
+
+@contextmanager
+def without_key(kube):
+    """Retire the key for the block, and then encrypt with it again."""
+    secret = kube.get("secrets", SECRET) | {"metadata": {"name": SECRET}}
+    retire_key(kube)
+    try:
+        yield
+    finally:
+        kube.create("secrets", secret)
+        kube.patch("configmaps", "tiphys-settings", {"data": {RETIRED: None}})

@@ -16,6 +16,7 @@ from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.core.runbook import declarations
 from tests.help.application.clients import BLOCKED_SECONDARIES, Application
 from tests.help.application.schema import SCHEMA, install_statements
+from tests.help.backups.keys import without_key
 from tests.help.mysql.moving_shop import sql
 from tests.help.scenarios.busy_cluster import (
     assert_event_runs,
@@ -119,11 +120,8 @@ def backup(runs, method):
 
 def operator_backup(runs):
     """Back up without the key. The operator cannot encrypt, so its method is refused if there is one."""
-    kube = runs.subject.kube
-    secret = kube.get("secrets", "tiphys-backup-key") | {"metadata": {"name": "tiphys-backup-key"}}
-    kube.delete("secrets", name_of(secret))
-    runs.cleanup.callback(kube.create, "secrets", secret)
-    backup(runs, "operator")
+    with without_key(runs.subject.kube):
+        backup(runs, "operator")
 
 
 def verify_backup(runs):

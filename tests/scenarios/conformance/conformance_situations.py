@@ -107,7 +107,8 @@ def import_sql(subject, cleanup):
     subject.bucket.put(key := f"imports/{schema}.sql", script.encode())
     cleanup.callback(subject.bucket.delete, key)
     # The rollback removes only a scratch server. As the manual says, the next run drops the staging schemas.
-    return Situation({"file": key, "schema": schema}, has_all_rows(subject, f"{schema}.t"), reverts=False)
+    parameters = {"file": key, "schema": schema, "accept": "unencrypted"}  # Some platforms have a backup key.
+    return Situation(parameters, has_all_rows(subject, f"{schema}.t"), reverts=False)
 
 
 def migrate_in(subject, cleanup):
