@@ -35,6 +35,7 @@ def postponed_pods(pods: Sequence[Object]) -> list[Object]:
 
 
 def _has_started(pod: Object) -> bool:
+    """The operator needs only a configured pod. The probes' delay lets the clone of `rebuild-member` start first."""
     return is_configured(pod) and has_condition(pod, "ContainersReady")
 
 
