@@ -54,12 +54,13 @@ def remove_as_advised(new, failed, cause):
     return advice
 
 
-def test_cluster_and_scratch_cluster_without_a_node(new, platform, cleanup):
+def test_cluster_and_scratch_cluster_without_a_node(new, platform, options, cleanup):
     kube = platform.kube
     set_profiles(kube, nowhere=NO_NODE, scratch=NO_NODE)
     cleanup.callback(set_profiles, kube, scratch=None)
     failed = deploy(new, "Failed", servers=3, profile="nowhere", timeout_seconds=20)
-    kube.delete("innodbclusters", new.name)  # The operator does not complete this deletion.
+    if not options.kubeconfig:
+        kube.delete("innodbclusters", new.name)  # The stand-in and operator 9.3 never finish this, but 26.10 does.
     advice = remove_as_advised(new, failed, "has no node")
     deploy(new)
     assert platform.follow_by_hand(advice).returncode == 1
