@@ -1,11 +1,16 @@
 """Runs take the shortcuts past the operator's timers, and the application notices no difference."""
 
+import itertools
 import os
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import has_condition, is_terminating, name_of
+from steps.clients.kube.workflows import NOT_COMPLETED
 from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.state.operator.creation_record import CreationRecord
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.local_platform import local_platform
 from tests.help.scenarios.platform_run import REAL_TIMERS, wait_for
@@ -45,10 +50,36 @@ def count(platform, run, event):
     return platform.tiphys("logs", run).stdout.count(event)
 
 
-def restart_all(runs):
+def leave_alone(subject):
+    """Let the restart run without a disturbance."""
+
+
+def kill_step(subject):
+    """Delete the step's pod while the first server stops."""
+    kube = subject.kube
+    wait_for(lambda: any(map(is_terminating, kube.servers(subject.name))), "a deleted server", RUN_SECONDS)
+    [run] = kube.all("workflows", f"tiphys.dev/template=rolling-restart,{NOT_COMPLETED}")
+    [step] = kube.all("pods", f"workflows.argoproj.io/workflow={name_of(run)}", "status.phase=Running")
+    subject.platform.kubectl("delete", "pod", name_of(step), "--now")
+
+
+def stop_operator(subject):
+    """Stop the operator while it postpones the first new pod, and start it when that server could join."""
+
+    def new_pods():
+        return [pod for pod in subject.kube.servers(subject.name) if CreationRecord.of(pod)]
+
+    wait_for(new_pods, "a new server", RUN_SECONDS)
+    with subject.platform.without_operator():
+        wait_for(lambda: all(has_condition(pod, "ContainersReady") for pod in new_pods()), "its probes", RUN_SECONDS)
+
+
+def restart_all(runs, disturb):
     subject = runs.subject
-    with runs.beside_application(busy_cases.all_members(subject)):
+    with runs.beside_application(busy_cases.all_members(subject)), ThreadPoolExecutor() as pool:
+        disturbance = pool.submit(disturb, subject)
         done = runs.run("rolling-restart")
+        disturbance.result(timeout=0)
     assert not any(subject.everywhere(CRASH_RECOVERY))
     return done.name
 
@@ -63,16 +94,18 @@ def delete_secondary(runs):
     assert not any(subject.everywhere(CRASH_RECOVERY))
 
 
-def test_no_server_waits_for_a_timer(runs):
+def test_no_server_waits_for_a_timer(runs, options):
     subject, platform = runs.subject, runs.platform
     assert count(platform, subject.deployment.name, "operator-woken")
 
     subject.kube.label("innodbclusters", subject.name, {JOIN_GUARD: None})  # Its run would compete for the shortcuts.
-    guards = f"tiphys.dev/template=guard-joins,tiphys.dev/cluster={subject.name},workflows.argoproj.io/completed!=true"
+    guards = f"tiphys.dev/template=guard-joins,tiphys.dev/cluster={subject.name},{NOT_COMPLETED}"
     wait_for(lambda: not subject.kube.all("workflows", guards), "the join guard to end")
-    for _ in range(RESTARTS):
-        restart = restart_all(runs)
-        assert count(platform, restart, "server-stopped-early") == 3
+    disturbances = [leave_alone, kill_step, *([stop_operator] if options.may_stop_operator else [])]
+    for disturb in itertools.islice(itertools.cycle(disturbances), RESTARTS):
+        restart = restart_all(runs, disturb)
+        # A killed step takes its log with it, and the first server's hook may end before the retry starts.
+        assert count(platform, restart, "server-stopped-early") >= (2 if disturb is kill_step else 3)
         assert count(platform, restart, "operator-woken")
 
     subject.kube.label("innodbclusters", subject.name, {JOIN_GUARD: "on"})
