@@ -89,11 +89,15 @@ class BusyRuns:
         assert membership.departures <= Counter(may_leave), f"members left the group: {membership.departures}"
         assert membership.failed.keys() <= set(may_fail), f"members had the state ERROR: {membership.failed}"
 
-    def run(self, runbook, parameters=None):
-        """Run a runbook until it succeeds. It is repeated only after a refusal that names the application."""
+    def run(self, runbook, parameters=None, *, is_interrupted=False):
+        """Run a runbook until it succeeds. It is repeated only after a refusal that names the application.
+
+        Args:
+            is_interrupted: Whether the test kills the step. Its retry has missed some writes, and must claim no figure.
+        """
         parameters = self._usual_parameters(runbook) | (parameters or {})
         for attempt in itertools.count(1):
-            done = self._run_once(runbook, parameters)
+            done = self._run_once(runbook, parameters, is_interrupted)
             if done.phase == "Succeeded":
                 return done
             may_repeat = attempt < ATTEMPTS and USER in self._refusals(done)
@@ -108,7 +112,7 @@ class BusyRuns:
         known = {each["name"] for each in arguments.get("parameters", [])}
         return {name: value for name, value in usual.items() if name in known}
 
-    def _run_once(self, runbook, parameters):
+    def _run_once(self, runbook, parameters, is_interrupted):
         name = self.start(runbook, **parameters)
         began = time.monotonic()
         done = self.platform.ended(name, RUN_SECONDS)
@@ -119,7 +123,9 @@ class BusyRuns:
             f"\nSeed {self.seed}: {name} {done.phase} in {period.seconds:.0f} s, reported downtime {reported or '-'}; "
             f"application: {history.summary(period)}"
         )
-        if done.phase == "Succeeded" and reported is not None:
+        if is_interrupted:
+            is_truthful = not reported and history.downtime(period) < HANG_SECONDS
+        elif done.phase == "Succeeded" and reported is not None:
             longest = max(history.outages(period, shortest=0), key=lambda outage: outage.seconds)
             least = longest.seconds - self.platform.added_seconds(longest) - TOLERANCE_SECONDS
             is_truthful = reported and least <= float(reported) <= longest.seconds + TOLERANCE_SECONDS

@@ -78,7 +78,7 @@ def restart_all(runs, disturb):
     subject = runs.subject
     with runs.beside_application(busy_cases.all_members(subject)), ThreadPoolExecutor() as pool:
         disturbance = pool.submit(disturb, subject)
-        done = runs.run("rolling-restart")
+        done = runs.run("rolling-restart", is_interrupted=disturb is kill_step)
         disturbance.result(timeout=0)
     assert not any(subject.everywhere(CRASH_RECOVERY))
     return done.name
