@@ -3,6 +3,7 @@
 import base64
 import os
 from contextlib import contextmanager
+from unittest import mock
 
 from steps.backups.key_policy import KEY_RECORD, RETIRED, SECRET, USED
 
@@ -24,7 +25,8 @@ def without_key(kube):
     secret = kube.get("secrets", SECRET) | {"metadata": {"name": SECRET}}
     retire_key(kube)
     try:
-        yield
+        with mock.patch.dict(os.environ, TIPHYS_BACKUP_KEY=""):  # With a key, the test could not read a plain backup.
+            yield
     finally:
         kube.create("secrets", secret)
         kube.patch("configmaps", "tiphys-settings", {"data": {RETIRED: None}})
