@@ -106,8 +106,8 @@ def import_sql(subject, cleanup):
     script = f"CREATE TABLE t (id INT PRIMARY KEY);\nINSERT INTO t VALUES {VALUES};\n"
     subject.bucket.put(key := f"imports/{schema}.sql", script.encode())
     cleanup.callback(subject.bucket.delete, key)
-    # The rollback removes only a scratch server. As the manual says, the next run drops the staging schemas.
     parameters = {"file": key, "schema": schema, "accept": "unencrypted"}  # Some platforms have a backup key.
+    # The rollback removes only a scratch server. As the manual says, the next run drops the staging schemas.
     return Situation(parameters, has_all_rows(subject, f"{schema}.t"), reverts=False)
 
 

@@ -105,7 +105,7 @@ def test_no_server_waits_for_a_timer(runs, options):
     for disturb in itertools.islice(itertools.cycle(disturbances), RESTARTS):
         restart = restart_all(runs, disturb)
         # A killed step takes its log with it, and the first server's hook may end before the retry starts.
-        assert count(platform, restart, "server-stopped-early") >= (2 if disturb is kill_step else 3)
+        assert count(platform, restart, "server-stopped-early") in ((2, 3) if disturb is kill_step else (3,))
         assert count(platform, restart, "operator-woken")
 
     subject.kube.label("innodbclusters", subject.name, {JOIN_GUARD: "on"})
