@@ -385,12 +385,13 @@ def _why_no_latest(bucket: Bucket, catalog: Catalog, cluster: str, namespace: st
 def _check_named(bucket: Bucket, backup: str, cluster: str, namespace: str, *, physical: bool) -> None:
     """Raise an error if a backup is missing or unfinished, or if it is physical and `physical` is false."""
     prefix = backup_prefix(backup)
-    keys = bucket.holder(prefix).keys(prefix)
-    if not keys:
+    holder = bucket.holder(prefix)
+    has_manifest = prefix + MANIFEST in holder.keys(prefix + MANIFEST)
+    keys = {} if has_manifest else holder.keys(prefix)
+    if not (has_manifest or keys):
         cluster = cluster_of(backup) or cluster
         raise BadParameters(f"{bucket.url()} has no backup {backup}. {_suggest_backups(bucket, cluster, namespace)}")
 
-    has_manifest = prefix + MANIFEST in keys
     if not has_manifest:
         # Tiphys writes the manifest last. A dump that another tool has written never has one, and is accepted.
         is_ours, _ = origin_of(bucket, backup, list(keys))

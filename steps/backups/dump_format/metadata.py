@@ -53,6 +53,7 @@ class ChunkFile:
     rows: int | None
     sha256: str | None
     types: ChunkFile | None = None
+    stored_bytes: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -156,6 +157,7 @@ class RestorePlan:
     only_definers: bool = False
     is_masked: bool = False
     mask_key: str = field(default="", repr=False)
+    has_manifest: bool = False
 
     @property
     def scope(self) -> Scope:
@@ -301,6 +303,7 @@ def read_plan(
         cluster_spec=reader.manifest.cluster_spec if reader.manifest else None,
         coverage=Coverage.of(instance.rest, reader.manifest, (item for each in schemas for item in each.objects())),
         json_types=bool(reader.manifest and reader.manifest.json_types),
+        has_manifest=reader.manifest is not None,
     )
     if plan.whole or not definers:
         return plan
@@ -403,7 +406,7 @@ def _files(reader: _MetadataReader, base: str) -> list[str]:
 
 
 def _chunk(reader: _MetadataReader, meta: layout.Table, file: str) -> ChunkFile:
-    expected = reader.expected(file)
+    expected, stored = reader.expected(file), reader.sizes[file]
     if reader.manifest is not None:
         if expected is None or expected.data_bytes is None:
             raise InvalidDump(
@@ -411,9 +414,9 @@ def _chunk(reader: _MetadataReader, meta: layout.Table, file: str) -> ChunkFile:
             )
         sha256 = None if reader.encrypted else expected.sha256
         types = _chunk(reader, meta, file + TYPES_SUFFIX) if reader.expected(file + TYPES_SUFFIX) else None
-        return ChunkFile(file, meta.schema, meta.table, expected.data_bytes, expected.rows, sha256, types)
+        return ChunkFile(file, meta.schema, meta.table, expected.data_bytes, expected.rows, sha256, types, stored)
     length = reader.done.chunk_bytes.get(file) if reader.done else None
     if length is None:
         index = file + SUFFIX
         length = chunk_length(index, reader.read(index))
-    return ChunkFile(file, meta.schema, meta.table, length, None, None)
+    return ChunkFile(file, meta.schema, meta.table, length, None, None, stored_bytes=stored)

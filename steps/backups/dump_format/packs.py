@@ -1,4 +1,4 @@
-"""Packs, the objects that hold the small files of an encrypted dump. They save four requests for each small table.
+"""Packs, the objects that hold the small files of an encrypted dump. They save three requests for each small table.
 
 A pack is the concatenation of its files, each encrypted on its own. The manifest has each file's pack and offset.
 """

@@ -6,6 +6,7 @@ import posixpath
 import threading
 from collections.abc import Mapping
 from contextlib import closing
+from functools import cached_property
 from pathlib import Path
 from typing import Protocol
 
@@ -23,6 +24,7 @@ from steps.backups.encryption import (
     read_to_end,
     stored_offset,
 )
+from steps.clients.s3 import small_objects
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.download import ObjectStream
 from steps.clients.s3.retry import ObjectNotFound
@@ -217,6 +219,7 @@ class S3Source(_DecryptingSource):
         self._named_prefix = "" if by_address else prefix
         self.bucket, self.prefix = bucket.holder(prefix), prefix
         self.place = self.bucket.url(prefix)
+        self._small_files: frozenset[str] = frozenset()
 
     def objects(self) -> Mapping[str, int]:
         """Return the stored size of each object directly under the prefix.
@@ -226,7 +229,10 @@ class S3Source(_DecryptingSource):
             Temporary: S3 is unavailable.
         """
         sizes = {key.removeprefix(self.prefix): size for key, size in self.bucket.keys(self.prefix).items()}
-        return {name: size for name, size in sizes.items() if name and "/" not in name}
+        sizes = {name: size for name, size in sizes.items() if name and "/" not in name}
+        small_files = frozenset(name for name, size in sizes.items() if size <= small_objects.MAX_BYTES)
+        self._small_files = small_files if len(small_files) >= small_objects.MIN_OBJECTS else frozenset()
+        return sizes
 
     def beside(self, backup: str) -> S3Source:
         """Return another backup in the same folder of the bucket."""
@@ -237,7 +243,13 @@ class S3Source(_DecryptingSource):
         check_plain_allowed(self._keyring or Keyring.read(os.environ), self.place, HOW_TO_ACCEPT)
 
     def _open(self, name: str, start: int = 0) -> Stream:
+        if name in self._small_files and not start:
+            return io.BytesIO(self._small_file_bucket.get(self.prefix + name))
         return ObjectStream(self.bucket, self.prefix + name, start)
+
+    @cached_property
+    def _small_file_bucket(self) -> Bucket:
+        return self.bucket.for_small_objects(self.prefix)
 
     def _stored_manifest(self) -> bytes:
         return download_manifest(self.bucket, self.prefix)

@@ -19,7 +19,6 @@ from steps.backups.dump_format.layout import BaseNames
 from steps.backups.dump_format.limits import inexact_accounts, inexact_columns, with_second_password
 from steps.backups.dump_format.manifest import Manifest
 from steps.backups.dump_format.needed_accounts import needed_accounts
-from steps.backups.dump_format.packs import MIN_TABLES
 from steps.backups.dump_format.row_reader import TableSource
 from steps.backups.dump_format.server_schema import (
     SchemaInfo,
@@ -151,7 +150,7 @@ def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions
             # prune-backups needs the backup's namespace but cannot decrypt @.json, so store it in a marker object.
             if cipher:
                 writer.mark(f"{OPERATOR_REQUESTS}/{order.name}", dumps(origin_fields(order.namespace)))
-            with writer.in_background(may_pack=tables >= MIN_TABLES):
+            with writer.in_background(tables=tables):
                 inexact = _write_all(writer, moment, order, catalog, names, bytes_per_chunk)
             moment.check()
             manifest = replace(_manifest(writer, moment, order, catalog, names), inexact=tuple(inexact))

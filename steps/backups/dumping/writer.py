@@ -16,12 +16,13 @@ import zstandard
 from steps.backups.dump_format.key_ranges import KeyRange
 from steps.backups.dump_format.layout import Chunk
 from steps.backups.dump_format.manifest import MANIFEST, File, Manifest
-from steps.backups.dump_format.packs import PackWriter, is_packable
+from steps.backups.dump_format.packs import MIN_TABLES, PackWriter, is_packable
 from steps.backups.dump_format.result_set import Block
 from steps.backups.dump_format.row_hash import RowHash
 from steps.backups.encryption import Cipher
 from steps.clients.s3.bucket import Bucket, ObjectExists
 from steps.clients.s3.inventory import delete_objects
+from steps.clients.s3.small_objects import MIN_OBJECTS
 from steps.clients.s3.time_limits import EARLY_RETRIES, short_time_limits
 from steps.clients.s3.upload import Upload
 from steps.core.errors import StepError
@@ -32,6 +33,7 @@ COMPRESSION_LEVEL = 1
 
 CONNECTIONS = 16
 """Number of concurrent uploads of small files. The same number of files can be queued."""
+_FILES_PER_TABLE = 3
 
 
 class BackupWriter:
@@ -62,16 +64,18 @@ class BackupWriter:
         self._pack_writer, self._is_packing = PackWriter(self._put_object), False
 
     @contextmanager
-    def in_background(self, *, may_pack: bool = False) -> Iterator[None]:
+    def in_background(self, *, tables: int = 0) -> Iterator[None]:
         """Queue small files and the completion of uploads, so that the source does not wait. The block's end waits.
 
         Args:
-            may_pack: Whether small files share objects if the backup is encrypted. MySQL Shell must be able to read
-                an unencrypted one.
+            tables: Number of tables. The files of many share objects if the backup is encrypted. MySQL Shell must be
+                able to read an unencrypted one.
         """
-        self._is_packing = may_pack and self.cipher is not None
+        self._is_packing = tables >= MIN_TABLES and self.cipher is not None
+        has_many_objects = tables * _FILES_PER_TABLE >= MIN_OBJECTS and not self._is_packing
+        bucket = self.bucket.for_small_objects(self.prefix) if has_many_objects else self.bucket
         try:
-            with short_time_limits(EARLY_RETRIES), SmallFiles(self.bucket.put) as self._queue:
+            with short_time_limits(EARLY_RETRIES), SmallFiles(bucket.put) as self._queue:
                 yield
                 self._pack_writer.flush()
         finally:

@@ -6,7 +6,6 @@ import uuid
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from steps.backups.dump_format.manifest import MANIFEST
 from steps.backups.dump_format.metadata import NEVER_RESTORED, RestorePlan, TablePlan, read_plan
 from steps.backups.dump_format.source import Source
 from steps.backups.loading import gtids, objects
@@ -226,7 +225,7 @@ def restore_from(
         gtids=state.gtids,
         old_tables_in=old_schemas,
     )
-    checked = "sha256" if MANIFEST in source.files() else "lengths"
+    checked = "sha256" if plan.has_manifest else "lengths"
     seconds = round(seconds, 3)
     verdict = "incomplete" if missing else "complete"
     return RestoreOutputs(

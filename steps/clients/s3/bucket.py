@@ -5,6 +5,7 @@ that the server rejects content that was corrupted in transit.
 """
 
 import base64
+import copy
 import os
 import zlib
 from collections.abc import Iterator, Mapping
@@ -17,6 +18,7 @@ from steps.clients.s3.layers import Layered
 from steps.clients.s3.parallel import THREADS
 from steps.clients.s3.retry import ObjectNotFound, http_status, with_retries
 from steps.clients.s3.settings import Settings
+from steps.clients.s3.small_objects import with_small_objects
 from steps.clients.s3.upload import RequestBody, check_crc32, md5_argument
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -74,6 +76,15 @@ class Bucket(Layered):
     def root(self, name: str) -> Bucket:
         """Return a `Bucket` for the bucket `name` that has no key prefix and shares this bucket's client."""
         return Bucket(self.client, name, write=self.write, checksum=self.checksum)
+
+    def for_small_objects(self, prefix: str) -> Bucket:
+        """Return a view whose `put` and `get` need less CPU time. Use it only for those two, under `prefix`.
+
+        This sends one request. The view's `get` fails for an object that is larger than `small_objects.MAX_BYTES`.
+        """
+        view = copy.copy(self.own)
+        view.client = with_small_objects(self.client, next(self._pages(prefix, {"MaxKeys": 1})))
+        return view
 
     def close(self) -> None:
         """Close the client's connections."""

@@ -8,7 +8,7 @@ import copy
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Self
+from typing import Any, Self
 
 from steps.clients.s3.retry import ObjectNotFound, ObjectUnreadable, is_denied
 from steps.core.log import log
@@ -31,6 +31,9 @@ class Layered(ABC):
 
     @abstractmethod
     def keys(self, prefix: str) -> dict[str, int]: ...
+
+    @abstractmethod
+    def entries(self, prefix: str, after: str = "", limit: int = 0) -> Iterator[Any]: ...
 
     @property
     def own(self) -> Self:
@@ -60,11 +63,14 @@ class Layered(ABC):
 
         The unprefixed view is returned only if it has such objects and the prefixed view (`own`) has none.
         """
-        if self.unprefixed is not None and not self.own.keys(prefix):
+        if self.unprefixed is not None and not self.own._has_objects(prefix):
             with self.tolerating_denial(self.unprefixed):
-                if self.unprefixed.keys(prefix):
+                if self.unprefixed._has_objects(prefix):
                     return self.unprefixed
         return self.own
+
+    def _has_objects(self, prefix: str) -> bool:
+        return next(self.entries(prefix, limit=1), None) is not None
 
     @contextmanager
     def tolerating_denial(self, layer: Self, action: str = "read") -> Iterator[None]:

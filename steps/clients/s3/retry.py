@@ -79,6 +79,7 @@ _HINTS = {
 """The hint for each error code. Its placeholders are the fields of `Origins`."""
 READ_ONLY_FIELD = "TiphysReadOnly"
 """The field of a response that says whether the client only reads."""
+ORIGINS_FIELD = "TiphysOrigins"
 
 
 class Origins(NamedTuple):
@@ -90,13 +91,13 @@ class Origins(NamedTuple):
 
     def add_to_errors(self, client: Any) -> None:
         """Attach the origins to each response and exception of a boto3 client, for `translate_errors`."""
-        client.meta.events.register("after-call.s3", lambda parsed, **_: parsed.update(TiphysOrigins=self))
+        client.meta.events.register("after-call.s3", lambda parsed, **_: parsed.update({ORIGINS_FIELD: self}))
         client.meta.events.register("after-call-error.s3", lambda exception, **_: setattr(exception, "origins", self))
 
     @classmethod
     def of(cls, error: Exception) -> Origins:
         response = getattr(error, "response", None) or {}
-        return response.get("TiphysOrigins") or getattr(error, "origins", cls())
+        return response.get(ORIGINS_FIELD) or getattr(error, "origins", cls())
 
 
 class InvalidRange(StepError):

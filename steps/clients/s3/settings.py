@@ -31,6 +31,7 @@ from steps.clients.proxy import bypasses_proxy
 from steps.clients.s3.listings import check_listings
 from steps.clients.s3.prefix import parse_prefix
 from steps.clients.s3.retry import Origins
+from steps.clients.s3.small_objects import add_route_to_listings
 from steps.clients.s3.time_limits import time_limits
 from steps.clients.s3.upload import send_small_body_at_once
 from steps.core.errors import BadParameters
@@ -220,6 +221,7 @@ class Settings:
             self.origins.add_to_errors(client)
         fence_connections(client)
         check_listings(client)
+        add_route_to_listings(client)
         client.meta.events.register("before-call.s3.PutObject", send_small_body_at_once)
         return client
 

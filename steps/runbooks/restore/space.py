@@ -40,13 +40,13 @@ def check_space(choice: BackupChoice[Any], target: Target) -> list[str]:
     """Return warnings about the servers' volumes and temporary space. Raise Refused if the dump cannot fit."""
     if _has_begun(target, choice.workflow):  # Part of the dump already counts as used space.
         return []
-    files = choice.found.source.files()
-    if sum(files.values()) < _SMALL_DUMP_BYTES:
-        return []
     plan = choice.dump
+    stored = sum(chunk.stored_bytes for chunk in plan.chunks)
+    if stored < _SMALL_DUMP_BYTES:
+        return []
     needed = _EXPANSION * plan.data_bytes
     # Tables can be much smaller than their rows as text, and tables and file systems can be compressed as well.
-    least = sum(files[chunk.file] for chunk in plan.chunks) // 2
+    least = stored // 2
     pods = choice.handle.servers()
     servers = read_servers(server_addresses(pods), target.credentials, 5)
     warnings = []

@@ -50,11 +50,13 @@ def writers(server, bucket, kube):
     def has_schema(name):
         return on_new_connection(f"SHOW SCHEMAS LIKE '{name}'")
 
+    small = bucket.for_small_objects("")
     with closing(connect(server.address, SERVER_PORT, ROOT)) as connection:
         yield {
             "open session": (lambda name: query(connection, f"CREATE SCHEMA {name}"), has_schema),
             "new session": (lambda name: on_new_connection(f"CREATE SCHEMA {name}"), has_schema),
             "s3": (lambda name: bucket.put(name, b"x"), bucket.keys),
+            "small object": (lambda name: small.put(name, b"x"), bucket.keys),
             "kubernetes": (
                 lambda name: kube.create(
                     "configmaps", {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}}
@@ -64,7 +66,7 @@ def writers(server, bucket, kube):
         }
 
 
-@pytest.mark.parametrize("client", ["open session", "new session", "s3", "kubernetes"])
+@pytest.mark.parametrize("client", ["open session", "new session", "s3", "small object", "kubernetes"])
 def test_step_that_was_replaced_during_a_partition_writes_nothing(client, writers, in_step, kube, fast_clock):
     write, exists = writers[client]
     before, after = (f"a{uuid4().hex}" for _ in range(2))
@@ -85,7 +87,7 @@ def test_step_that_was_replaced_during_a_partition_writes_nothing(client, writer
 
 
 def test_step_continues_without_the_api_server(writers, in_step, own_api, fast_clock):
-    names = {client: f"a{uuid4().hex}" for client in ("open session", "new session", "s3")}
+    names = {client: f"a{uuid4().hex}" for client in ("open session", "new session", "s3", "small object")}
 
     def work():
         for client, name in names.items():

@@ -21,6 +21,7 @@ from steps.clients.s3.inventory import (
 )
 from steps.clients.s3.retry import ObjectNotFound
 from steps.clients.s3.settings import Settings
+from steps.clients.s3.small_objects import MAX_BYTES
 from steps.clients.s3.upload import SMALL_BYTES, Upload
 from steps.core.errors import StepError
 from tests.help.forward_proxy import forward_proxy
@@ -56,6 +57,17 @@ def proxied_service(folder):
 def bucket(service):
     with closing(bucket_of(service.new_bucket())) as created:
         yield created
+
+
+def test_small_objects_are_the_same_for_both_clients(bucket):
+    small = bucket.for_small_objects("a/")
+    for number, key in enumerate(KEYS[:6]):
+        content = os.urandom((0, 1, SMALL_BYTES + 1, MAX_BYTES)[number % 4])
+        small.put(key, content)
+        assert bucket.get(key) == small.get(key) == content
+    assert list(bucket.keys("a/")) == KEYS[:6] and small.client is not bucket.client
+    with pytest.raises(ObjectNotFound):
+        small.get("a/missing")
 
 
 def test_listings_are_complete_and_sorted_and_deletions_are_idempotent(bucket):

@@ -4,17 +4,19 @@ import base64
 import json
 import zlib
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
 from pathlib import Path
 
 import pytest
+from botocore.httpsession import get_cert_path
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
+from steps.clients.s3 import retry
 from steps.clients.s3.upload import SMALL_BYTES, Upload
 from steps.core.errors import StepError
 from tests.help.http_server import Quiet, serving
@@ -73,7 +75,7 @@ def _crc(content: bytes) -> str:
     return base64.b64encode(zlib.crc32(content).to_bytes(4, "big")).decode()
 
 
-def test_server_with_a_private_certificate_needs_ca_bundle(versitygw: None, tmp_path: Path) -> None:
+def test_server_with_a_private_certificate_needs_ca_bundle(versitygw: None, tmp_path: Path, monkeypatch) -> None:
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "s3")])
     now = datetime.now(UTC)
@@ -98,7 +100,7 @@ def test_server_with_a_private_certificate_needs_ca_bundle(versitygw: None, tmp_
             if "BEGIN" in bundle:
                 bucket.client.create_bucket(Bucket=server.bucket)
             bucket.put("x", b"y")
-            assert bucket.get("x") == b"y"
+            assert bucket.get("x") == bucket.for_small_objects("").get("x") == b"y"
             bucket.close()
         store = ArtifactStore.from_secret({"stringData": secret_values(server.environment(S3_CA_BUNDLE=pem.decode()))})
         assert store.client().get_object(Bucket=store.bucket, Key="x")["Body"].read() == b"y"
@@ -107,6 +109,15 @@ def test_server_with_a_private_certificate_needs_ca_bundle(versitygw: None, tmp_
             without_ca.get("x")
         assert caught.value.exit_code == 1
         without_ca.close()
+        # libcurl verifies the server itself, and trusts only the bundle.
+        monkeypatch.setattr(retry, "BACKOFF_SECONDS", ())
+        monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "cert"))
+        (tmp_path / "bundle").write_bytes(pem)
+        with closing(bucket_of(server.environment(S3_CA_BUNDLE=str(tmp_path / "bundle")))) as bucket:
+            small = bucket.for_small_objects("")
+            (tmp_path / "bundle").write_bytes(Path(get_cert_path(True)).read_bytes())
+            with pytest.raises(StepError, match="certificate"):
+                small.get("x")
     finally:
         server.stop()
 

@@ -12,7 +12,7 @@ from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import FolderSource, S3Source
-from steps.backups.dumping import dump
+from steps.backups.dumping import writer
 from steps.backups.encryption import DecryptionError, Keyring
 from steps.backups.loading.rows import Target
 from steps.backups.restoring.load import restore_from
@@ -54,7 +54,7 @@ class Dump:
 @pytest.fixture
 def tables(connection, monkeypatch):
     """Tables that are enough for several packs. The rows of the first are too large for one."""
-    monkeypatch.setattr(dump, "MIN_TABLES", len(TABLES))
+    monkeypatch.setattr(writer, "MIN_TABLES", len(TABLES))
     monkeypatch.setattr(packs, "PACK_BYTES", 4000)
     query(connection, "CREATE SCHEMA packed")
     for table in TABLES:
