@@ -57,6 +57,14 @@ def _text(value: Any) -> str:
     return "" if value is None else as_text(value)
 
 
+TABLE_SETTINGS = (
+    "/*!40101 SET @saved_cs_client     = @@character_set_client */",
+    "/*!50503 SET character_set_client = utf8mb4 */",
+    "/*!40101 SET character_set_client = @saved_cs_client */",
+)
+"""The statements around each CREATE TABLE, as MySQL Shell writes them. They change nothing in a session of Tiphys."""
+
+
 def table(connection: Connection, header: Header, schema: str, name: str) -> str:
     """Return the content of ``S@T.sql``, which creates a table."""
     created = _show_create(connection, f"SHOW CREATE TABLE {quoted(schema)}.{quoted(name)}")["Create Table"]
@@ -64,13 +72,9 @@ def table(connection: Connection, header: Header, schema: str, name: str) -> str
         created = read_exact_definition(connection, schema, name)
     _check_labels(connection, schema, name, created)
     created = created.replace("CREATE TABLE", "CREATE TABLE IF NOT EXISTS", 1)
-    return (
-        f"{header.of(database=schema, table=name)}{_title(f'Table structure for table {quoted(name)}')}"
-        "/*!40101 SET @saved_cs_client     = @@character_set_client */;\n"
-        "/*!50503 SET character_set_client = utf8mb4 */;\n"
-        f"{created};\n"
-        "/*!40101 SET character_set_client = @saved_cs_client */;\n"
-    )
+    title = _title(f"Table structure for table {quoted(name)}")
+    *before, after = TABLE_SETTINGS
+    return header.of(database=schema, table=name) + title + "".join(f"{sql};\n" for sql in (*before, created, after))
 
 
 _LISTED = re.compile(rf"^  ({QUOTED_NAME}) (?:enum|set)\(.*\?", re.MULTILINE)

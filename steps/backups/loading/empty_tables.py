@@ -4,7 +4,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from steps.backups.dump_format.ddl_reader import CREATE_SCHEMA, statements
+from steps.backups.dump_format.ddl_reader import CREATE_SCHEMA, Statement, statements
+from steps.backups.dump_format.ddl_writer import TABLE_SETTINGS
 from steps.backups.dump_format.metadata import RestorePlan, TablePlan
 from steps.backups.loading.adapt import for_target, needs_innodb, needs_own_key, with_invisible_key
 from steps.backups.loading.indexes import DeferredIndexes, parents_of
@@ -46,7 +47,10 @@ def create_tables(
 
         def work(groups: Iterator[list[TablePlan]]) -> None:
             with target.session() as connection:
+                schema = ""
                 for table in (table for group in groups for table in group):
+                    if table.meta.schema != schema:
+                        query(connection, f"USE {quoted(schema := table.meta.schema)}")
                     _create_table(connection, table, indexes, missing, invisible_key)
                     bar.advance(1)
 
@@ -77,13 +81,18 @@ def _create_table(
     connection: Connection, table: TablePlan, indexes: DeferredIndexes, missing: MissingObjects, invisible_key: bool
 ) -> None:
     own_key = invisible_key and needs_own_key(table)
-    query(connection, f"USE {quoted(table.meta.schema)}")
     if invisible_key:
         generates_key = not own_key and not table.shape.has_key
         query(connection, f"SET SESSION sql_generate_invisible_primary_key={generates_key:d}")
     if needs_innodb(table):
         log("table-converted", table=table.name, engine=table.shape.engine)
-    todo = [replace(statement, sql=for_target(table, statement.sql)) for statement in indexes.without(table)]
+    todo = [replace(each, sql=for_target(table, each.sql)) for each in _without_settings(indexes.without(table))]
     if own_key:
         todo = [replace(statement, sql=with_invisible_key(statement.sql)) for statement in todo]
     run_statements(connection, table.name, todo, missing, ("table", table.name))
+
+
+def _without_settings(todo: list[Statement]) -> list[Statement]:
+    """Save three requests for a table whose file has only the usual settings."""
+    others = [each for each in todo if each.sql not in TABLE_SETTINGS]
+    return others if len(others) == 1 else todo

@@ -6,9 +6,10 @@ The load recomputes stored generated columns. To get the original values, it mus
 
 import io
 import re
-from collections.abc import Callable, Collection, Iterator
-from contextlib import ExitStack, closing, contextmanager
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass, field, replace
+from itertools import batched
 from typing import NamedTuple
 
 lazy import mysql.connector
@@ -53,6 +54,10 @@ MIN_TRANSACTION_BYTES = 64 * 1024
 
 If the group rejects a transaction this small, a smaller one would not help.
 """
+
+SMALL_CHUNK_BYTES = 64 * 1024
+MAX_SHARED_CHUNKS = 25
+"""Number of small chunks in one transaction. Alone, a small chunk would spend most of its time on the transaction."""
 
 SQL_MODE = "NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES"
 """SQL mode that accepts any stored value, including zero or invalid dates and 0 in AUTO_INCREMENT columns."""
@@ -179,13 +184,6 @@ def load_rows(
         plan = with_known_time_zones(connection, plan, missing)
         unfinished = state.unfinished_chunks(connection, restore)
         group_limit = int(query(connection, "SELECT @@group_replication_transaction_size_limit")[0][0] or 2**31)
-    # Index the tables by their names in the backup, because the chunks do not use the staging names.
-    filled = {(t.chunks[0].schema, t.chunks[0].table): t for t in plan.tables if t.chunks}
-    statements = {name: load_statements_for(table) for name, table in filled.items()}
-    with_types = {(chunk.schema, chunk.table) for chunk in plan.chunks if chunk.types}
-    typed = {name: load_statements_for(filled[name], typed=True) for name in with_types}
-    zones = {name: table.meta.time_zone or UTC for name, table in filled.items()}
-    limit = min(TRANSACTION_BYTES, group_limit // 8)
     todo = [chunk for chunk in plan.chunks if chunk.file in unfinished]
     # Start with the largest chunks, so that all connections finish at about the same time.
     todo.sort(key=lambda chunk: chunk.data_bytes, reverse=True)
@@ -197,26 +195,100 @@ def load_rows(
         bar.advance(size)
         target.check_appliers()
 
-    def work(chunks: Iterator[ChunkFile]) -> None:
-        with target.session() as connection:
-            if plan.is_masked:
-                _send_mask_key(connection, plan.mask_key)
-            zone = UTC
-            for chunk in chunks:
-                statement = (typed if chunk.types else statements)[chunk.schema, chunk.table]
-                if (table_zone := zones[chunk.schema, chunk.table]) != zone:
-                    query(connection, "SET time_zone = %s", [zone := table_zone])
-                try:
-                    load_chunk(connection, source, restore, chunk, statement, limit, advance, target.is_alone, missing)
-                except DamagedChunk:
-                    _mark_damaged(target, restore, chunk)
-                    raise
-                except RowsRefused as error:
-                    query(connection, "ROLLBACK")
-                    missing.add("rows", f"{chunk.schema}.{chunk.table}", str(error))
-
-    share_work(work, todo, min(parallel, len(todo)))
+    loader = _Loader(target, source, plan, restore, missing, min(TRANSACTION_BYTES, group_limit // 8), advance)
+    groups = loader.grouped(todo, parallel)
+    share_work(loader.work, groups, min(parallel, len(groups)))
     bar.finish()
+
+
+class _Loader:
+    """Loads the chunks of one restore. `load_chunk` describes `limit` and `advance`."""
+
+    def __init__(
+        self,
+        target: Target,
+        source: Source,
+        plan: RestorePlan,
+        restore: Restore,
+        missing: MissingObjects,
+        limit: int,
+        advance: Callable[[int], None],
+    ) -> None:
+        self._target, self._source, self._plan, self._restore = target, source, plan, restore
+        self._missing, self._limit, self._advance = missing, limit, advance
+        # Index the tables by their names in the backup, because the chunks do not use the staging names.
+        filled = {(t.chunks[0].schema, t.chunks[0].table): t for t in plan.tables if t.chunks}
+        with_types = {(chunk.schema, chunk.table) for chunk in plan.chunks if chunk.types}
+        self._plain = {name: load_statements_for(table) for name, table in filled.items()}
+        self._typed = {name: load_statements_for(filled[name], typed=True) for name in with_types}
+        self._zones = {name: table.meta.time_zone or UTC for name, table in filled.items()}
+
+    def grouped(self, chunks: Sequence[ChunkFile], connections: int) -> list[Sequence[ChunkFile]]:
+        """Group the chunks that share a transaction. Each connection gets several groups, so that all end together."""
+        small = [chunk for chunk in chunks if self._may_share(chunk)]
+        size = max(1, min(MAX_SHARED_CHUNKS, len(small) // (4 * connections)))
+        return [*([chunk] for chunk in chunks if not self._may_share(chunk)), *batched(small, size, strict=False)]
+
+    def work(self, groups: Iterator[Sequence[ChunkFile]]) -> None:
+        with self._target.session() as connection:
+            if self._plan.is_masked:
+                _send_mask_key(connection, self._plan.mask_key)
+            zone = UTC
+            for group in groups:
+                if (table_zone := self._zone(group[0])) != zone:
+                    query(connection, "SET time_zone = %s", [zone := table_zone])
+                if len(group) > 1 and self._load_together(connection, group):
+                    self._advance(sum(chunk.data_bytes for chunk in group))
+                else:
+                    for chunk in group:
+                        self._load_alone(connection, chunk)
+
+    def _statement(self, chunk: ChunkFile) -> LoadStatements:
+        return (self._typed if chunk.types else self._plain)[chunk.schema, chunk.table]
+
+    def _zone(self, chunk: ChunkFile) -> str:
+        return self._zones[chunk.schema, chunk.table]
+
+    def _may_share(self, chunk: ChunkFile) -> bool:
+        needs_own_settings = chunk.types or self._statement(chunk).computed or self._zone(chunk) != UTC
+        return not needs_own_settings and chunk.data_bytes <= min(SMALL_CHUNK_BYTES, self._limit // MAX_SHARED_CHUNKS)
+
+    def _load_alone(self, connection: Connection, chunk: ChunkFile) -> None:
+        source, restore, missing = self._source, self._restore, self._missing
+        statement, is_alone = self._statement(chunk), self._target.is_alone
+        try:
+            load_chunk(connection, source, restore, chunk, statement, self._limit, self._advance, is_alone, missing)
+        except DamagedChunk:
+            _mark_damaged(self._target, restore, chunk)
+            raise
+        except RowsRefused as error:
+            query(connection, "ROLLBACK")
+            missing.add("rows", f"{chunk.schema}.{chunk.table}", str(error))
+
+    def _load_together(self, connection: Connection, chunks: Sequence[ChunkFile]) -> bool:
+        """Load chunks in one transaction. Return False, with nothing committed, if they must be loaded singly."""
+        is_logged = not self._target.is_alone()
+        query(connection, f"SET SESSION sql_mode = '{SQL_MODE}', sql_log_bin = {is_logged:d}")
+        query(connection, "START TRANSACTION")
+        with suppress(RowsRefused, NotAlone, _TooLarge, _EmptyEnum):
+            if state.lock_new_chunks(connection, self._restore, chunks):
+                rows = {chunk: self._insert_whole(connection, chunk) for chunk in chunks}
+                state.finish_chunks(connection, self._restore, rows)
+                if not is_logged:
+                    mark_transaction(connection, self._target.is_alone)
+                _commit(connection, TRANSACTION_BYTES)
+                return True
+        query(connection, "ROLLBACK")
+        return False
+
+    def _insert_whole(self, connection: Connection, chunk: ChunkFile) -> int:
+        """Insert and verify all rows of a chunk in the open transaction, and return their number."""
+        with closing(self._source.open(chunk.file)) as stream:
+            batches = RowBatches(ChunkRows(chunk, stream))
+            inserted = _insert_batches(connection, chunk, self._statement(chunk), batches, None, self._limit, None)
+            count = sum(batch.rows for batch in inserted)
+        _check_row_count(chunk, count)
+        return count
 
 
 def _send_mask_key(connection: Connection, key: str) -> None:

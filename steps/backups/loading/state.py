@@ -6,7 +6,7 @@ is complete only when its phase is ``done``.
 
 import json
 import uuid
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
 from steps.backups.dump_format.metadata import ChunkFile, RestorePlan
@@ -230,6 +230,29 @@ def save_progress(connection: Connection, restore: Restore, chunk: ChunkFile, si
         f"UPDATE {SCHEMA}.restore_chunks SET loaded_bytes = %s, loaded_rows = %s, done = %s"
         " WHERE restore_id = %s AND file = %s",
         [size, rows, done, restore.id, chunk.file],
+    )
+
+
+def lock_new_chunks(connection: Connection, restore: Restore, chunks: Sequence[ChunkFile]) -> bool:
+    """Lock the rows of several chunks like `lock_chunk`. Return whether nothing of any of them has been loaded."""
+    rows = query(
+        connection,
+        f"SELECT loaded_bytes, done FROM {SCHEMA}.restore_chunks"
+        f" WHERE restore_id = %s AND file IN ({', '.join(['%s'] * len(chunks))}) FOR UPDATE",
+        [restore.id, *(chunk.file for chunk in chunks)],
+    )
+    return rows == [(0, False)] * len(chunks)
+
+
+def finish_chunks(connection: Connection, restore: Restore, rows: Mapping[ChunkFile, int]) -> None:
+    """Record in the open transaction that locked chunks are loaded, each with its number of rows."""
+    values = [value for chunk, count in rows.items() for value in (restore.id, chunk.file, chunk.data_bytes, count)]
+    query(
+        connection,
+        f"INSERT INTO {SCHEMA}.restore_chunks (restore_id, file, loaded_bytes, loaded_rows)"
+        f" VALUES {', '.join(['(%s, %s, %s, %s)'] * len(rows))} AS new"
+        " ON DUPLICATE KEY UPDATE loaded_bytes = new.loaded_bytes, loaded_rows = new.loaded_rows, done = TRUE",
+        values,
     )
 
 

@@ -32,6 +32,7 @@ def test_each_table_costs_a_few_queries_and_no_new_connection(
     monkeypatch.setattr(watchdog, "CHECK_SECONDS", 600)
     monkeypatch.setattr(primary_lock, "CHECK_SECONDS", 600)
     monkeypatch.setattr(table_versions, "READ_TO_CHECK_RATIO", 1e6)
+    monkeypatch.setattr(Bucket, "for_small_objects", lambda bucket, _prefix: bucket)  # Only boto3 has events.
     requests = Counter[str]()
     bucket.client.meta.events.register("before-call.s3", lambda **_: requests.update(["requests"]))
     with session(STANDALONE, 3306, ROOT, read_timeout=120) as connection:
@@ -70,7 +71,7 @@ def test_each_table_costs_a_few_queries_and_no_new_connection(
             query(connection, "DROP SCHEMA many")
             return found
 
-        for few, many, queries in zip(costs(FEW), costs(2 * FEW), (7, 12), strict=True):
+        for few, many, queries in zip(costs(FEW), costs(2 * FEW), (7, 4), strict=True):
             assert many["Connections"] == few["Connections"]
             assert 1 < round((many["Questions"] - few["Questions"]) / FEW) <= queries
             assert 2 * FEW < many["requests"] - few["requests"] <= 5 * FEW
