@@ -1,11 +1,13 @@
 """Runs an import: checks the file, fills the staging schemas, and swaps the tables in as a restore does.
 
-The import is recorded like a restore with `replace`, so health checks and backups recognize an unfinished one.
+The import is recorded like a restore with `replace`, so health checks and backups recognize an unfinished one. A
+file of many small tables may skip the staging schemas (see `steps.sql_import.in_place`).
 """
 
 import hashlib
 import re
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -22,6 +24,7 @@ from steps.backups.swap.old_rows import describe_old_rows
 from steps.backups.swap.rename import Guard
 from steps.backups.swap.replace import discard, replace_tables
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, unquoted
+from steps.clients.mysql.tokens import Name
 from steps.clients.mysql.version import version_or_zero
 from steps.cluster.destruction.gate import drop_if_empty
 from steps.cluster.state.function_calls import missing_call_warnings
@@ -30,10 +33,11 @@ from steps.cluster.state.restores.state import ENDED_PHASES, LOCK, ROLLED_BACK, 
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.text import counted, join_names
+from steps.sql_import import in_place
 from steps.sql_import.definer import check_definer, create_definer
 from steps.sql_import.reading.actions import actions
 from steps.sql_import.reading.decoding import decoded
-from steps.sql_import.reading.model import FileContents, RawStatement, key_of
+from steps.sql_import.reading.model import Action, FileContents, Key, RawStatement, key_of
 from steps.sql_import.reading.splitting import split
 from steps.sql_import.reading.survey import survey
 from steps.sql_import.script.adapt import adaptation_error
@@ -49,6 +53,7 @@ from steps.sql_import.stored_file import StoredFile
 
 PLACE = "SQL file "
 """The prefix of the column `backup` that distinguishes an import from a restore."""
+_ABANDON = "Abandon it with the runbook restore (abandon=true, backup=latest), and then set replace=true (--replace)"
 _ENGINE_LIMITS = (1005, 1030, 1031, 1071, 1075, 1117, 1118, 1478, 1709)
 """Errors for tables and rows that other engines accept, but InnoDB does not."""
 
@@ -122,7 +127,7 @@ def import_file(file: StoredFile, target: Target, request: Request, scratch: Scr
             if request.dry_run or not (state := _load(connection, file, target, request, result, scratch)):
                 return result
         aside = read_displaced(connection, state)
-        result.aside = sorted(set(aside.schemas.values()) & read_existing_objects(connection).schemas)
+        result.aside += sorted(set(aside.schemas.values()) & read_existing_objects(connection).schemas)
         if old_rows := describe_old_rows(aside):
             result.notes.append(f"Old rows that the file lacks or changes: {old_rows}")
         result.notes += missing_call_warnings(connection, result.found.schemas.__contains__)
@@ -146,8 +151,9 @@ def _load(
         result.definer_notes += check_definer(connection, found)
     plan = plan_of(PLACE + file.key[-400:], result.fingerprint, found.schemas)
     plan = replace(plan, schemas=transfer.plan.schemas) if transfer else plan
+    is_in_place = not transfer and in_place.fits(connection, target, found)
     state = restore_state.begin_restore(
-        connection, plan, request.workflow, request.invisible_key, [], gtids="not-new", staged=True
+        connection, plan, request.workflow, request.invisible_key, [], gtids="not-new", staged=not is_in_place
     )
     options = parameters_of(
         schema=request.schema,
@@ -158,14 +164,36 @@ def _load(
     )
     save_parameters(connection, state.id, {"file": file.key, **options})
     try:
-        if transfer:
-            transfer.stage(connection, state, request.parallel)
+        if is_in_place:
+            todo = actions(statements, found)
+            warnings, definer_notes = in_place.load(connection, target, state, found, todo, request.parallel)
+            result.notes += _warning_notes(warnings)
+            result.definer_notes += definer_notes
         else:
-            warnings = stage(target, state, found, actions(statements, found), request.parallel)
-            result.notes += [
-                f"MySQL gave {counted(count, 'warning')} for the rows of {name}, so values may have been changed."
-                for name, count in warnings.most_common(20)
-            ]
+            _stage(connection, target, state, request, result, transfer or actions(statements, found))
+            _swap(connection, target, state, transfer.guard if transfer else None)
+    except Rejected as error:
+        if error.name in found.converted and error.errno in _ENGINE_LIMITS:
+            raise adaptation_error(str(error.name), "engine changed to InnoDB", error.cause) from None
+        raise
+    return state
+
+
+def _stage(
+    connection: Connection,
+    target: Target,
+    state: Restore,
+    request: Request,
+    result: Result,
+    source: Transfer | Iterable[Action],
+) -> None:
+    """Fill the staging schemas from a script's result or with the actions of a plain dump. A failure removes them."""
+    found = result.found
+    try:
+        if isinstance(source, Transfer):
+            source.stage(connection, state, request.parallel)
+        else:
+            result.notes += _warning_notes(stage(target, state, found, source, request.parallel))
             check_existing(connection, found, request)
         plan, there = read_plan(connection, state), read_existing_objects(connection)
         save_moves(
@@ -174,15 +202,18 @@ def _load(
             plan_moves(connection, plan.scope, there, state.id, keep_children=False, coverage=plan.coverage),
         )
         result.definer_notes += create_definer(connection, found)
-    except BaseException as error:
+    except BaseException:
         with suppress(StepError):
             _discard(connection, target, state)
-        if isinstance(error, Rejected) and error.name in found.converted and error.errno in _ENGINE_LIMITS:
-            raise adaptation_error(str(error.name), "engine changed to InnoDB", error.cause) from None
         raise
     restore_state.enter_phase(connection, state, STAGING_PHASES[-1])
-    _swap(connection, target, state, transfer.guard if transfer else None)
-    return state
+
+
+def _warning_notes(warnings: Counter[Name]) -> list[str]:
+    return [
+        f"MySQL gave {counted(count, 'warning')} for the rows of {name}, so values may have been changed."
+        for name, count in warnings.most_common(20)
+    ]
 
 
 def _statements(file: StoredFile, activity: str, sql_mode: str) -> Iterator[RawStatement]:
@@ -200,7 +231,7 @@ def _check_file(file: StoredFile, target: Target, request: Request) -> Result:
         ((version, fold, mode),) = query(connection, "SELECT VERSION(), @@lower_case_table_names, @@global.sql_mode")
         schema = unquoted(request.schema) if re.fullmatch(QUOTED_NAME, request.schema) else request.schema
         schema = schema.lower() if fold else schema
-        statements, live = _statements(file, "check", mode), frozenset(list_objects(connection))
+        statements, live = _statements(file, "check", mode), _live_objects(connection)
         found = survey(
             statements,
             schema,
@@ -263,7 +294,7 @@ def _check_schema(connection: Connection, found: FileContents) -> None:
 
 def check_existing(connection: Connection, found: FileContents, request: Request) -> list[str]:
     """Return the file's objects that already exist. Raise Refused if there are any and `replace` is not set."""
-    live = list_objects(connection)
+    live = _live_objects(connection)
     existing = list(dict.fromkeys(str(name) for kind, name in found.objects if key_of(kind, name) in live))
     if existing and not request.replace:
         raise Refused(
@@ -271,6 +302,13 @@ def check_existing(connection: Connection, found: FileContents, request: Request
             "cluster, or set replace=true (--replace), which keeps the old tables in another schema."
         )
     return existing
+
+
+def _live_objects(connection: Connection) -> frozenset[Key]:
+    """Return the cluster's objects without those of unfinished imports, which `_end_earlier_imports` deals with."""
+    imports = [each for each in read_restores(connection) if each.backup.startswith(PLACE)]
+    unfinished = {schema for each in imports if in_place.is_unfinished(each) for schema in each.scope.schemas}
+    return frozenset(key for key, item in list_objects(connection).items() if item.name.schema not in unfinished)
 
 
 def _end_earlier_imports(
@@ -288,12 +326,28 @@ def _end_earlier_imports(
         elif not other.backup.startswith(PLACE):
             if other.scope.overlaps(scope):
                 raise Refused.because([f"a restore of {other.scope} is not finished. Finish or abandon it first"])
+        elif in_place.is_unfinished(other):
+            if other.scope.overlaps(scope):
+                _withdraw(connection, target, other, result)
         elif restore_state.is_swapped(other, read_existing_objects(connection)):
             _swap(connection, target, other)
             done = other if same else done
         else:
             _discard(connection, target, other)
     return done
+
+
+def _withdraw(connection: Connection, target: Target, earlier: Restore, result: Result) -> None:
+    """Remove the schemas of an import in place that this one repeats. Raise Refused if they may be in use."""
+    left = earlier.scope.schemas & read_existing_objects(connection).schemas
+    if left and not result.is_recorded_as(earlier):
+        raise Refused.because([f"an import of another file into {earlier.scope} is not finished. {_ABANDON}"])
+    if left and (accounts := in_place.application_accounts(connection, target, left)):
+        reason = f"an import into {earlier.scope} is not finished, and {join_names(accounts)} can use its tables"
+        raise Refused.because([f"{reason}. {_ABANDON}"])
+    if aside := in_place.withdraw(connection, earlier, left, None):
+        result.aside += aside
+        result.notes.append(in_place.describe_aside(aside))
 
 
 def _swap(connection: Connection, target: Target, state: Restore, guard: Guard | None = None) -> None:

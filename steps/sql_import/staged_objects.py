@@ -63,9 +63,7 @@ def store(connection: Connection, state: Restore, texts: Iterable[str]) -> None:
 def _read_schema(connection: Connection, staged: SchemaInfo, enabled_events: Collection[str]) -> dict[str, Any]:
     schema = staged.name
     sql = ddl_writer.schema(connection, _HEADER, schema, functions=staged.functions, procedures=staged.procedures)
-    for event in staged.events:
-        definition = ddl_writer.schema(connection, _HEADER, schema, events=[event])
-        sql += definition.replace(" PRESERVE DISABLE ", " PRESERVE ENABLE ", 1 if event in enabled_events else 0)
+    sql += event_definitions(connection, schema, staged.events, enabled=enabled_events)
     tables = {}
     for table in sorted(staged.tables, key=lambda each: each.name):
         tables[table.name] = [
@@ -75,6 +73,15 @@ def _read_schema(connection: Connection, staged: SchemaInfo, enabled_events: Col
         for trigger in table.triggers:
             query(connection, f"DROP TRIGGER {qualified((schema, trigger))}")
     return {"sql": sql, "tables": tables}
+
+
+def event_definitions(connection: Connection, schema: str, events: Iterable[str], *, enabled: Collection[str]) -> str:
+    """Return the SQL that replaces events, which an import first creates as disabled."""
+    sql = ""
+    for event in events:
+        definition = ddl_writer.schema(connection, _HEADER, schema, events=[event])
+        sql += definition.replace(" PRESERVE DISABLE ", " PRESERVE ENABLE ", 1 if event in enabled else 0)
+    return sql
 
 
 def read_plan(connection: Connection, state: Restore) -> RestorePlan:

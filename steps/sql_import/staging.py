@@ -1,8 +1,9 @@
-"""The second pass over a SQL file, which fills the staging schemas."""
+"""The second pass over a SQL file, which fills the staging schemas or, in place, the new ones."""
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import ExitStack, closing
+from typing import NamedTuple
 
 lazy import mysql.connector
 
@@ -23,54 +24,79 @@ from steps.sql_import.statements import StagingSession, confined, redirected
 from steps.sql_import.tables import MAX_QUEUED, TableCreator
 
 
+class Filled(NamedTuple):
+    """The number of warnings for each table, and the SQL of each view. The views are not created yet."""
+
+    warnings: Counter[Name]
+    views: dict[tuple[str, str], str]
+
+
 def stage(target: Target, state: Restore, found: FileContents, todo: Iterable[Action], parallel: int) -> Counter[Name]:
     """Create the tables, rows and stored programs in the staging schemas, and return the warnings for each table."""
-    names = TemporaryNames(state)
+    schemas = TemporaryNames(state).schemas
     with target.session() as connection:
-        existing = read_existing_objects(connection).schemas & names.schemas.keys()
-        for live, staging in names.schemas.items():
+        existing = read_existing_objects(connection).schemas & schemas.keys()
+        for live, staging in schemas.items():
             query(connection, _create_schema(connection, live if live in existing else "", staging))
-    with confined(target, names) as limited, ExitStack() as stack:
-        stager = _Stager(limited, names, found, existing, parallel, stack)
+    filled = fill(target, state, found, todo, parallel, schemas, existing)
+    with target.session() as connection:
+        save_definitions(connection, state, filled.views, found.enabled_events)
+    return filled.warnings
+
+
+def fill(
+    target: Target,
+    state: Restore,
+    found: FileContents,
+    todo: Iterable[Action],
+    parallel: int,
+    schemas: Mapping[str, str],
+    existing: Collection[str] = (),
+) -> Filled:
+    """Create the tables, rows and stored programs. The events are disabled.
+
+    Args:
+        schemas: For each schema of the file, the empty schema that gets its contents.
+        existing: The schemas of the file that the cluster has.
+    """
+    with confined(target, TemporaryNames(state).account, schemas.values()) as limited, ExitStack() as stack:
+        stager = _Stager(limited, schemas, found, existing, parallel, stack)
         for action in todo:
             target.check_appliers()
             stager.run(action)
         stager.finish_queued()
-    _create_programs(target, state, found, stager.programs)
-    return stager.loader.warnings
+    return Filled(stager.loader.warnings, _create_programs(target, schemas, stager.programs))
 
 
 class _Stager:
     """Creates the schemas' tables and rows, and collects the other statements in `programs`.
 
-    Args:
-        existing: The schemas of the file that the cluster has.
-        stack: Closes the connections and the threads.
+    `stack` closes the connections and the threads. `fill` describes the other arguments.
     """
 
     def __init__(
         self,
         target: Target,
-        names: TemporaryNames,
+        schemas: Mapping[str, str],
         found: FileContents,
         existing: Collection[str],
         parallel: int,
         stack: ExitStack,
     ) -> None:
         def connect() -> StagingSession:
-            return StagingSession(stack.enter_context(target.session(ALTER_TIMEOUT_SECONDS)), names.schemas)
+            return StagingSession(stack.enter_context(target.session(ALTER_TIMEOUT_SECONDS)), schemas)
 
-        self._names, self._existing = names, existing
+        self._schemas, self._existing = schemas, existing
         self.programs: list[Action] = []
         # Creating a table locks the parents of its foreign keys, so linked schemas could deadlock.
-        creators = [connect() for _ in range(1 if found.links_schemas else min(parallel, len(names.schemas)))]
+        creators = [connect() for _ in range(1 if found.links_schemas else min(parallel, len(schemas)))]
         self._definitions = connect()
         if target.others:  # A secondary leaves the group if a table is valid only without strict mode.
             for session in (self._definitions, *creators):
                 query(session.connection, "SET innodb_strict_mode = DEFAULT")
         # A foreign key that is checked must exist during the load, and so must the indexes that it uses.
         row_bytes = {} if found.checks_keys else found.row_bytes
-        self._indexes = RemovedIndexes(connect().connection, names.schemas, row_bytes)
+        self._indexes = RemovedIndexes(connect().connection, schemas, row_bytes)
         loaders = [connect() for _ in range(parallel)]
         self._creator = stack.enter_context(closing(TableCreator(creators)))
         self.loader = stack.enter_context(closing(RowLoader(loaders, self._creator.wait_for)))
@@ -87,7 +113,7 @@ class _Stager:
                 self._creator.wait()
             if not isinstance(action, Create):
                 self.programs.append(action)  # A stored program keeps the collation that its schema has at creation.
-            _set_schema_options(self._definitions, action, self._names)
+            _set_schema_options(self._definitions, action, self._schemas)
 
     def finish_queued(self) -> None:
         self._creator.wait()
@@ -109,10 +135,13 @@ class _Stager:
             self._definitions.run(action)
 
 
-def _create_programs(target: Target, state: Restore, found: FileContents, programs: Iterable[Action]) -> None:
+def _create_programs(
+    target: Target, schemas: Mapping[str, str], programs: Iterable[Action]
+) -> dict[tuple[str, str], str]:
+    """Run the statements other than those for views, and return the SQL of each view."""
     views: dict[tuple[str, str], str] = {}
     with target.session() as connection, target.session() as creating:
-        session = StagingSession(creating, TemporaryNames(state).schemas)
+        session = StagingSession(creating, schemas)
         for action in programs:
             if action.kind == "view" and isinstance(action, Drop):
                 del views[action.name]
@@ -120,8 +149,7 @@ def _create_programs(target: Target, state: Restore, found: FileContents, progra
                 views[action.name] = _view_sql(connection, action)
             else:
                 session.run(action)
-    with target.session() as connection:
-        save_definitions(connection, state, views, found.enabled_events)
+    return views
 
 
 def _create_schema(connection: Connection, like: str, name: str) -> str:
@@ -129,12 +157,12 @@ def _create_schema(connection: Connection, like: str, name: str) -> str:
     return with_schema_name(definition, "CREATE DATABASE", name)
 
 
-def _set_schema_options(session: StagingSession, action: Action, names: TemporaryNames) -> None:
+def _set_schema_options(session: StagingSession, action: Action, schemas: Mapping[str, str]) -> None:
     """Apply the options of a CREATE or ALTER DATABASE statement to the staging schema, which already exists."""
-    staging = quoted(names.schemas[action.name.schema]).encode()
+    staging = quoted(schemas[action.name.schema]).encode()
     if not isinstance(action, Create):
         session.run(action)
-    elif options := redirected(action, names.schemas).partition(staging)[2].strip():
+    elif options := redirected(action, schemas).partition(staging)[2].strip():
         query(session.connection, f"ALTER DATABASE {staging.decode()} {options.decode(errors='replace')}")
 
 

@@ -2,7 +2,7 @@
 
 import re
 import secrets
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 
@@ -10,9 +10,9 @@ lazy import mysql.connector
 
 from steps.backups.loading.row_values import without_row_values
 from steps.backups.loading.rows import Target
-from steps.backups.swap.staging import TemporaryNames
 from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
 from steps.clients.mysql.tokens import Name, Token, replace_tokens, tokenize
+from steps.cluster.model.application_account import grant_patterns
 from steps.core.errors import StepError
 from steps.sql_import.reading.model import Action, Rows, Session
 
@@ -23,6 +23,7 @@ _ROW_ERRORS = {1062: "Duplicate entry", 1292: "Incorrect value", 1064: "Syntax e
 _ROW_ERRORS |= {1366: "Incorrect value, or text that is not in the character set of SET NAMES"}
 """Short descriptions of the errors whose messages quote row values, which must not be logged."""
 _ACCESS_DENIED = (1044, 1142, 1227, 1370)
+_PRIVILEGES = "CREATE, ALTER, DROP, INDEX, SELECT, INSERT, UPDATE, DELETE"
 _TRUNCATED = 1265
 _HARMLESS = (124, 1300, 3674)
 """Warnings about a first full-text index, binary data without `_binary`, and a spatial index without an SRID."""
@@ -55,19 +56,17 @@ def value_warnings(connection: Connection, count: int) -> list[int]:
 
 
 @contextmanager
-def confined(target: Target, names: TemporaryNames) -> Iterator[Target]:
-    """Yield the target with a temporary account that can read and write only the staging schemas.
+def confined(target: Target, user: str, schemas: Iterable[str]) -> Iterator[Target]:
+    """Yield the target with a temporary account that can read and write only the given schemas.
 
     The server thus protects all other data, whatever a statement contains.
     """
-    user, password = names.account, f"{secrets.token_urlsafe(24)}-aA1"
+    password = f"{secrets.token_urlsafe(24)}-aA1"
     with target.session() as connection:
         query(connection, "CREATE USER %s@'%' IDENTIFIED BY %s", [user, password])
         query(connection, "GRANT SESSION_VARIABLES_ADMIN, REFERENCES ON *.* TO %s@'%'", [user])
-        for schema in names.schemas.values():
-            query(
-                connection, f"GRANT CREATE, ALTER, DROP, INDEX, SELECT, INSERT, UPDATE, DELETE ON {schema}.* TO {user}"
-            )
+        for pattern in grant_patterns(connection, schemas):
+            query(connection, f"GRANT {_PRIVILEGES} ON {quoted(pattern)}.* TO {user}")
     yield replace(target, credentials=replace(target.credentials, user=user, password=password))
     with target.session() as connection:
         query(connection, f"DROP USER {user}")
@@ -104,7 +103,7 @@ class StagingSession:
         try:
             if self._current != (action.session, schema):
                 self.connection.cmd_query(action.session.sql)
-                self.connection.cmd_query(f"USE {schema}")
+                self.connection.cmd_query(f"USE {quoted(schema)}")
                 self._current = action.session, schema
             sql = redirected(action, self._staging, self._fold_case)
             return int(self.connection.cmd_query(sql)["warning_count"])

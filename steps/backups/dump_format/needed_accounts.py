@@ -31,6 +31,12 @@ def needed_accounts(connection: Connection, schemas: Collection[str], *, with_gl
         with_global: Whether global privileges count. They should not if only a few schemas leave a server, because
             its administrators stay there.
     """
+    holders = accounts_with_rights(connection, schemas, with_global=with_global)
+    return with_roles(connection, holders | read_definers(connection, set(schemas)))
+
+
+def accounts_with_rights(connection: Connection, schemas: Collection[str], *, with_global: bool) -> set[str]:
+    """Return the accounts that have privileges on the schemas, directly or through a role."""
     names = set(schemas)
     holders = {
         as_text(account)
@@ -39,7 +45,7 @@ def needed_accounts(connection: Connection, schemas: Collection[str], *, with_gl
     }
     if with_global:
         holders.update(as_text(account) for (account,) in query(connection, _GLOBAL))
-    return with_roles(connection, with_grantees(connection, holders) | read_definers(connection, names))
+    return with_grantees(connection, holders)
 
 
 def _matches_any(pattern: str, schemas: set[str]) -> bool:

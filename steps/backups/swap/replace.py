@@ -244,11 +244,11 @@ def discard(connection: Connection, target: Target, state: Restore) -> None:
     with_short_locks(target, names.schemas, remove)
     set_read_only(connection, _read_only_schemas(connection, state), is_on=True)
     drop_unused_accounts(connection, state.accounts or [])
-    _drop_import_definer(connection, state)
+    drop_import_definer(connection, state)
     log("staged-tables-discarded", backup=state.backup, scope=str(state.scope))
 
 
-def _drop_import_definer(connection: Connection, state: Restore) -> None:
+def drop_import_definer(connection: Connection, state: Restore) -> None:
     """Drop the account that an import has created for its objects, unless those of an earlier import have it."""
     account = import_definer(state.scope.schemas)
     exists = query(connection, "SELECT 1 FROM mysql.user WHERE user = %s AND host = %s", account)

@@ -12,6 +12,7 @@ from steps.backups.restoring.unfinished import (
     read_unfinished,
 )
 from steps.backups.swap.replace import discard
+from steps.backups.swap.staging import TemporaryNames
 from steps.clients.mysql.connection import Connection, query
 from steps.cluster.model.client import CLUSTERS
 from steps.cluster.model.handle import ClusterHandle
@@ -58,6 +59,7 @@ def abandon_restores(cluster: ClusterHandle, target: Target, backup: str, *, dry
             staged = record.phase in REPLACE_PHASES
             if staged and not restore_state.is_swapped(record, read_existing_objects(connection)):
                 discard(connection, target, record)
+            query(connection, f"DROP USER IF EXISTS {TemporaryNames(record).account}")
             restore_state.save_value(connection, record, "failure", "Abandoned.")
             restore_state.enter_phase(connection, record, ROLLED_BACK)
         if recovery and not recovery.done:

@@ -5,6 +5,8 @@ import re
 import subprocess
 from contextlib import contextmanager
 
+import pytest
+
 from steps.backups.loading.rows import Target
 from steps.backups.loading.temporary_settings import typed
 from steps.clients.mysql.connection import query, session
@@ -50,6 +52,22 @@ OBJECTS = (
     "SELECT event_name, event_definition, starts FROM information_schema.events WHERE event_schema = %s ORDER BY 1",
     "SELECT default_collation_name FROM information_schema.schemata WHERE schema_name = %s",
 )
+
+
+@pytest.fixture
+def sql(group):
+    """Runs statements on the primary. Afterwards, checks that no import has left a staging schema or an account."""
+    with session(group[0].address, 3306, ROOT) as connection:
+        yield lambda text: query(connection, text)
+        schemas = [name for (name,) in query(connection, "SHOW DATABASES")]
+        query(connection, "SET foreign_key_checks = 0")
+        for name in schemas:
+            if name.startswith("shop"):
+                query(connection, f"DROP DATABASE {name}")
+        for account in query(connection, "SELECT user, host FROM mysql.user WHERE user LIKE 'tiphys_definer%'"):
+            query(connection, "DROP USER %s@%s", account)
+        assert not [name for name in schemas if name.startswith("tiphys_")]
+        assert not query(connection, "SELECT 1 FROM mysql.user WHERE user LIKE 'tiphys%import'")
 
 
 def run_client(program, host, *arguments, credentials=ROOT, **options):

@@ -21,32 +21,14 @@ from steps.sql_import import load, rows, staging, statements
 from steps.sql_import.reading import programs
 from steps.sql_import.reading.decoding import decoded
 from steps.sql_import.stored_file import StoredFile, upload_file
+from tests.help.killing import Killed
 from tests.help.local.platform import own_subnet
 from tests.help.mysql.group import ROOT, mysql_group
 from tests.help.runbooks.import_sql import DUMP_OPTIONS, SHOP, contents, import_text, run_client
+from tests.help.runbooks.import_sql import sql as sql  # Imported as a pytest fixture.
 from tests.help.waiting import eventually
 
 TABLE = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, n INT);\n"
-
-
-class Killed(BaseException):
-    """Ends an import at a chosen point."""
-
-
-@pytest.fixture
-def sql(group):
-    """Runs statements on the primary. Afterwards, checks that no import has left a staging schema or an account."""
-    with session(group[0].address, 3306, ROOT) as connection:
-        yield lambda text: query(connection, text)
-        schemas = [name for (name,) in query(connection, "SHOW DATABASES")]
-        query(connection, "SET foreign_key_checks = 0")
-        for name in schemas:
-            if name.startswith("shop"):
-                query(connection, f"DROP DATABASE {name}")
-        for account in query(connection, "SELECT user, host FROM mysql.user WHERE user LIKE 'tiphys_definer%'"):
-            query(connection, "DROP USER %s@%s", account)
-        assert not [name for name in schemas if name.startswith("tiphys_")]
-        assert not query(connection, "SELECT 1 FROM mysql.user WHERE user LIKE 'tiphys%import'")
 
 
 @pytest.mark.parametrize(
@@ -168,7 +150,7 @@ def test_old_dump_of_two_schemas_is_adapted(group, bucket, sql, standalone):
 @pytest.mark.soak
 @pytest.mark.parametrize(
     ("module", "function"),
-    [(load, "actions"), (rows, "query"), (Swap, "_rename"), (Swap, "_move_old_tables"), (swap, "_finish")],
+    [(load, "actions"), (rows, "query"), (Swap, "_rename"), (Swap, "_prepare"), (swap, "_finish")],
 )
 def test_killed_import_can_be_repeated(group, bucket, sql, monkeypatch, module, function):
     def kill(*_arguments):

@@ -26,6 +26,7 @@ PROOFS = {
     "OnlyRestoredRows",
     "OwnScratchCluster",
     "OwnTables",
+    "Unused",
 }
 
 
