@@ -57,7 +57,8 @@ Every command has `--help`. Those with `--namespace` also take
 [`--kubeconfig` and `--context`](#where-a-command-acts).
 
 On a terminal, `--wait` shows a run's result, and `--verbose` adds its plan. In a pipe, the progress goes to stderr and
-all outputs to stdout. `NO_COLOR` disables color.
+all outputs to stdout. `NO_COLOR` disables color. If Argo is slow to notice that a step has finished, that step's
+result appears first, and the command returns when the run has ended.
 
 ## Where a command acts
 

@@ -68,6 +68,14 @@ def warnings_in(lines: Iterable[str]) -> list[str]:
     return [str(fields.get("message")) for fields in map(_fields, lines) if fields.get("event") == "warning-given"]
 
 
+def result_in(lines: Iterable[str]) -> str:
+    """Return the summary or the verdict of a step that has finished successfully, or an empty string."""
+    for fields in map(_fields, lines):
+        if fields.get("event") == "step-finished":
+            return str(fields.get("summary") or (fields.get("verdict") and f"Verdict: {fields['verdict']}") or "")
+    return ""
+
+
 def readable(line: str) -> str:
     """Format a JSON log line as time, level (unless info), event and fields. Other lines are returned unchanged."""
     fields = _fields(line)

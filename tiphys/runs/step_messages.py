@@ -14,8 +14,9 @@ from steps.core.errors import StepError
 from steps.core.text import WIDTH
 from tiphys.argo.nodes import Row, rows, waits_for
 from tiphys.clients.user import UserClient
-from tiphys.runs.log_lines import StepMessage, error_in, newest, warnings_in
+from tiphys.runs.log_lines import StepMessage, error_in, newest, result_in, warnings_in
 from tiphys.runs.waits import read_waits
+from tiphys.runs.wrapping import fitted
 
 ASK_SECONDS = 2.0
 """Minimum interval between two reads of the same pod's log or status."""
@@ -24,12 +25,12 @@ WAIT_SECONDS = 10.0
 UNREACHABLE_SECONDS = 30.0
 """Time for which a log is not read again after its node has not responded."""
 LAST_LINES = 100
-"""Number of lines to read from the end of a failed step's log.
+"""Number of lines to read from the end of a step's log.
 
-The number is large because Argo's executor appends one line per step output after the step's error message.
+The number is large because Argo's executor appends one line per step output after the step's last message.
 """
-RECENT_LINES = 30
-"""Number of lines to read from the end of a running step's log."""
+LATE_SECONDS = 1.0
+"""Time after which the result of a finished step is shown, if Argo has not noticed its end. That can take 10 s."""
 UNINFORMATIVE = ("", "PodInitializing")
 """Argo's generic messages for a starting pod. Argo keeps showing them even if the first container cannot start."""
 
@@ -48,6 +49,7 @@ class StepMessages:
     errors: dict[str, str] = field(default_factory=dict)
     _notices: dict[str, bool] = field(default_factory=dict, init=False)
     _ended: set[str] = field(default_factory=set, init=False)
+    _results: dict[str, tuple[float, str]] = field(default_factory=dict, init=False)
     _last_read: dict[str, float] = field(default_factory=dict, init=False)
 
     def poll(self, workflow: Object) -> None:
@@ -62,16 +64,15 @@ class StepMessages:
         for key, row in pods.items():
             if row.phase in ("Failed", "Error") and key not in self._ended:
                 self._ended.add(key)
-                self.errors[key] = "" if row.is_external else error_in(self._log(row, LAST_LINES))
+                self.errors[key] = "" if row.is_external else error_in(self._log(row))
             elif row.phase == "Running" and self._is_due(key, ASK_SECONDS):
-                self.errors.pop(key, None)
-                lines = self._log(row, RECENT_LINES)
-                if message := newest(lines):
-                    self.latest[key] = message
-                for warning in warnings_in(lines):
-                    self._notices.setdefault(fill(f"Warning: {warning}", WIDTH, break_long_words=False), False)
+                self._read_running(row)
             elif row.phase == "Pending" and row.message in UNINFORMATIVE and self._is_due(key, ASK_SECONDS):
                 self.errors[key] = self._start_problem(row)
+        self._results = {key: result for key, result in self._results.items() if key in running}
+        for seen_at, result in self._results.values():
+            if time.monotonic() - seen_at >= LATE_SECONDS:
+                self._notices.setdefault(result, False)
         outputs = outputs_of(workflow)
         if waits_for(workflow) and (plan := outputs.get("plan") or outputs.get("summary")):
             self._notices.setdefault(plan, False)
@@ -84,10 +85,21 @@ class StepMessages:
                 self._notices.setdefault(notice, False)
 
     def new_notices(self) -> list[str]:
-        """Return the warnings of running steps, and the plan that waits for an approval. Each is returned only once."""
+        """Return the warnings and results of running steps, and the plan that waits for an approval, each only once."""
         notices = [text for text, is_returned in self._notices.items() if not is_returned]
         self._notices = dict.fromkeys(self._notices, True)
         return notices
+
+    def _read_running(self, row: Row) -> None:
+        self.errors.pop(row.id, None)
+        lines = self._log(row)
+        if message := newest(lines):
+            self.latest[row.id] = message
+        for warning in warnings_in(lines):
+            self._notices.setdefault(fill(f"Warning: {warning}", WIDTH, break_long_words=False), False)
+        if result := result_in(lines):
+            notice = "\n".join([f"{row.name} has finished, and the run waits for Argo:", *fitted(result, "  ")])
+            self._results.setdefault(row.id, (time.monotonic(), notice))
 
     def _is_due(self, key: str, interval: float) -> bool:
         now = time.monotonic()
@@ -96,10 +108,10 @@ class StepMessages:
         self._last_read[key] = now
         return True
 
-    def _log(self, row: Row, last: int) -> list[str]:
+    def _log(self, row: Row) -> list[str]:
         """Return the last lines of a step's log, or an empty list if its pod is starting, deleted or lost."""
         try:
-            return list(self.cluster.pod_log(row.pod, tail=last))
+            return list(self.cluster.pod_log(row.pod, tail=LAST_LINES))
         except Unreachable:
             # The API server asks the pod's node for the log, so this is also the slow answer for a lost node.
             self._last_read[row.id] = time.monotonic() + UNREACHABLE_SECONDS

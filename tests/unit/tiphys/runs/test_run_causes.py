@@ -9,6 +9,7 @@ from steps.orchestration.notify.run import Run
 from steps.orchestration.notify.wording import Wording
 from tests.help.orchestration.notify import workflow
 from tiphys.argo.nodes import phase_of, rows
+from tiphys.runs import step_messages
 from tiphys.runs.following import ChangeLines, tree
 from tiphys.runs.listing import run_rows
 from tiphys.runs.step_messages import StepMessages
@@ -131,6 +132,20 @@ def test_warnings_and_the_plan_of_an_approval_are_printed_once(capsys):
         return text.count("Warning: Mind [this].\n"), text.count("This would restart demo-1.\n")
 
     assert [printed("Pod"), printed("Suspend")] == [(1, 0), (0, 1)]
+
+
+@pytest.mark.parametrize(("phase", "times"), [("Running", 1), ("Succeeded", 0)])
+def test_result_of_a_step_is_printed_early_if_argo_is_late(capsys, monkeypatch, phase, times):
+    executor = ['time=2027-01-10T06:00:00Z level=INFO msg="saving parameter" argo=true'] * 40
+    log = ['{"event": "step-finished", "summary": "Backed up shop."}', *executor]
+    messages, display = StepMessages(SimpleNamespace(pod_log=lambda pod, tail: log[-tail:])), ChangeLines(verbose=False)
+    run = workflow("wf", "Running")
+    for seconds, state in ((0, "Running"), (0.4, "Running"), (1.2, phase), (5, phase)):
+        monkeypatch.setattr(step_messages, "time", SimpleNamespace(monotonic=lambda at=seconds: at))
+        run["status"]["nodes"] = {"wf": node("wf", "Pod", "", phase=state)}
+        messages.poll(run)
+        display.show(run, messages)
+    assert capsys.readouterr().err.count("wf has finished, and the run waits for Argo:\n  Backed up shop.\n") == times
 
 
 def test_step_that_had_to_wait_for_a_lock_is_shown_as_running():
