@@ -29,7 +29,16 @@ from steps.clients.mysql.version import version_or_zero
 from steps.cluster.destruction.gate import drop_if_empty
 from steps.cluster.state.function_calls import missing_call_warnings
 from steps.cluster.state.restores.scope import Scope, read_existing_objects
-from steps.cluster.state.restores.state import ENDED_PHASES, LOCK, ROLLED_BACK, STAGING_PHASES, Restore, read_restores
+from steps.cluster.state.restores.state import (
+    ENDED_PHASES,
+    IN_PLACE,
+    LOCK,
+    ROLLED_BACK,
+    STAGING_PHASES,
+    Restore,
+    marked_schemas,
+    read_restores,
+)
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.text import counted, join_names
@@ -53,7 +62,6 @@ from steps.sql_import.stored_file import StoredFile
 
 PLACE = "SQL file "
 """The prefix of the column `backup` that distinguishes an import from a restore."""
-_ABANDON = "Abandon it with the runbook restore (abandon=true, backup=latest), and then set replace=true (--replace)"
 _ENGINE_LIMITS = (1005, 1030, 1031, 1071, 1075, 1117, 1118, 1478, 1709)
 """Errors for tables and rows that other engines accept, but InnoDB does not."""
 
@@ -118,6 +126,8 @@ def import_file(file: StoredFile, target: Target, request: Request, scratch: Scr
         if not request.dry_run:
             busy = "A restore or import is running on this cluster. Wait for it, then run the import again."
             target.take_lock(connection, LOCK, LOCK_SECONDS, busy)
+        elif _imports_to_withdraw(connection, target, result):
+            result.notes.append("Any tables that an interrupted import has left are moved aside first.")
         state = None if request.dry_run else _end_earlier_imports(connection, target, file, result, request)
         if state is None:
             if existing := check_existing(connection, result.found, request):
@@ -306,15 +316,43 @@ def check_existing(connection: Connection, found: FileContents, request: Request
 
 def _live_objects(connection: Connection) -> frozenset[Key]:
     """Return the cluster's objects without those of unfinished imports, which `_end_earlier_imports` deals with."""
-    imports = [each for each in read_restores(connection) if each.backup.startswith(PLACE)]
-    unfinished = {schema for each in imports if in_place.is_unfinished(each) for schema in each.scope.schemas}
+    unfinished = {schema for _, schemas in _left_in_place(connection) for schema in schemas}
     return frozenset(key for key, item in list_objects(connection).items() if item.name.schema not in unfinished)
+
+
+def _left_in_place(connection: Connection) -> list[tuple[Restore, set[str]]]:
+    """Return each unfinished import in place with the schemas that it has left."""
+    records = [each for each in read_restores(connection) if each.phase == IN_PLACE]
+    return [(each, marked_schemas(each, read_existing_objects(connection))) for each in records]
+
+
+def _imports_to_withdraw(connection: Connection, target: Target, result: Result) -> list[Restore]:
+    """Return the unfinished imports in place that this one replaces. Raise Refused if it must not replace one."""
+    found, replaced = result.found, []
+    for earlier, schemas in _left_in_place(connection):
+        if schemas & found.schemas.keys():
+            if not result.is_recorded_as(earlier):
+                reason = f"an import of another file into {earlier.scope} is not finished"
+                raise Refused.because([f"{reason}. {in_place.ABANDON}"])
+            in_place.check_repeatable(connection, target, earlier, found)
+            replaced.append(earlier)
+        elif not schemas:
+            replaced.append(earlier)
+    return replaced
+
+
+def _withdraw_imports(connection: Connection, target: Target, result: Result) -> None:
+    for earlier in _imports_to_withdraw(connection, target, result):
+        if aside := in_place.withdraw(connection, earlier, None):
+            result.aside += aside
+            result.notes.append(in_place.describe_aside(aside))
 
 
 def _end_earlier_imports(
     connection: Connection, target: Target, file: StoredFile, result: Result, request: Request
 ) -> Restore | None:
     """Finish or discard the interrupted imports. Return the state of this import if it is thereby done."""
+    _withdraw_imports(connection, target, result)
     scope, done = Scope(frozenset(result.found.schemas)), None
     for other in read_restores(connection):
         same = result.is_recorded_as(other)
@@ -323,31 +361,19 @@ def _end_earlier_imports(
                 tables = {name for kind, name in result.found.objects if kind == "table" and not result.needs}
                 there = read_existing_objects(connection)
                 done = other if tables <= there.tables and other.scope.schemas <= there.schemas else done
+                if marked_schemas(other, there):
+                    in_place.remove_temporary_objects(connection, other)
         elif not other.backup.startswith(PLACE):
             if other.scope.overlaps(scope):
                 raise Refused.because([f"a restore of {other.scope} is not finished. Finish or abandon it first"])
-        elif in_place.is_unfinished(other):
-            if other.scope.overlaps(scope):
-                _withdraw(connection, target, other, result)
+        elif other.phase == IN_PLACE:
+            continue  # It has left schemas that this file does not use.
         elif restore_state.is_swapped(other, read_existing_objects(connection)):
             _swap(connection, target, other)
             done = other if same else done
         else:
             _discard(connection, target, other)
     return done
-
-
-def _withdraw(connection: Connection, target: Target, earlier: Restore, result: Result) -> None:
-    """Remove the schemas of an import in place that this one repeats. Raise Refused if they may be in use."""
-    left = earlier.scope.schemas & read_existing_objects(connection).schemas
-    if left and not result.is_recorded_as(earlier):
-        raise Refused.because([f"an import of another file into {earlier.scope} is not finished. {_ABANDON}"])
-    if left and (accounts := in_place.application_accounts(connection, target, left)):
-        reason = f"an import into {earlier.scope} is not finished, and {join_names(accounts)} can use its tables"
-        raise Refused.because([f"{reason}. {_ABANDON}"])
-    if aside := in_place.withdraw(connection, earlier, left, None):
-        result.aside += aside
-        result.notes.append(in_place.describe_aside(aside))
 
 
 def _swap(connection: Connection, target: Target, state: Restore, guard: Guard | None = None) -> None:

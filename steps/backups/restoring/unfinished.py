@@ -17,10 +17,12 @@ from steps.cluster.state.restores.state import (
     DAMAGED,
     DISCARDING,
     ENDED_PHASES,
+    IN_PLACE,
     REPLACE_PHASES,
     ROLLING_BACK,
     SCHEMA,
     Restore,
+    marked_schemas,
     read_restores,
 )
 from steps.cluster.state.topology import Topology
@@ -145,6 +147,8 @@ def _inferred(record: Restore) -> dict[str, str]:
 
 
 def _has_partial_data(record: Restore, existing: ExistingObjects) -> bool:
+    if record.phase == IN_PLACE:
+        return bool(marked_schemas(record, existing))
     if record.phase in REPLACE_PHASES:
         # The swap moves some staged tables into the live schemas before it renames them.
         prefix = f"tiphys_{record.id[:8]}_new_"

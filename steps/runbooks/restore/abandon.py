@@ -12,17 +12,25 @@ from steps.backups.restoring.unfinished import (
     read_unfinished,
 )
 from steps.backups.swap.replace import discard
-from steps.backups.swap.staging import TemporaryNames
 from steps.clients.mysql.connection import Connection, query
 from steps.cluster.model.client import CLUSTERS
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.restores import recovery as recovery_state
 from steps.cluster.state.restores.scope import read_existing_objects
-from steps.cluster.state.restores.state import ENDED_PHASES, LOCK, REPLACE_PHASES, ROLLED_BACK, SCHEMA, read_restores
+from steps.cluster.state.restores.state import (
+    ENDED_PHASES,
+    IN_PLACE,
+    LOCK,
+    REPLACE_PHASES,
+    ROLLED_BACK,
+    SCHEMA,
+    read_restores,
+)
 from steps.core.errors import Refused
 from steps.core.log import log
 from steps.orchestration.frame.plan import Plan
+from steps.sql_import import in_place
 
 
 def abandon_restores(cluster: ClusterHandle, target: Target, backup: str, *, dry_run: bool) -> str:  # noqa: C901
@@ -59,7 +67,8 @@ def abandon_restores(cluster: ClusterHandle, target: Target, backup: str, *, dry
             staged = record.phase in REPLACE_PHASES
             if staged and not restore_state.is_swapped(record, read_existing_objects(connection)):
                 discard(connection, target, record)
-            query(connection, f"DROP USER IF EXISTS {TemporaryNames(record).account}")
+            elif record.phase == IN_PLACE:
+                in_place.remove_temporary_objects(connection, record)
             restore_state.save_value(connection, record, "failure", "Abandoned.")
             restore_state.enter_phase(connection, record, ROLLED_BACK)
         if recovery and not recovery.done:

@@ -4,7 +4,7 @@ import json
 from dataclasses import dataclass, field
 
 from steps.clients.mysql.connection import Connection, query
-from steps.cluster.state.restores.scope import Scope
+from steps.cluster.state.restores.scope import ExistingObjects, Scope
 
 SCHEMA = "tiphys"
 """The schema that contains the restore's state tables.
@@ -39,6 +39,9 @@ REPLACE_PHASES = (*STAGING_PHASES, SWAP, SWAPPED, DISCARDING)
 In every phase, the live tables contain either all of the old data or all of the new data.
 """
 
+IN_PLACE = "in-place"
+"""The only phase of an import that loads into new schemas without staging them."""
+
 DAMAGED = "damaged"
 """Phase of a restore that committed rows which were later found to be damaged."""
 
@@ -71,6 +74,17 @@ class Restore:
     gtids: str = ""
     failure: str = ""
     seconds: float = field(default=0.0)
+
+
+def in_place_marker(restore: Restore) -> str:
+    """Return the name of the view that an unfinished import in place has in each schema that it has created."""
+    return f"tiphys_{restore.id[:8]}_importing"
+
+
+def marked_schemas(restore: Restore, existing: ExistingObjects) -> set[str]:
+    """Return the schemas that an import in place has created. A later schema with the same name has no marker."""
+    marker = in_place_marker(restore)
+    return {schema for schema in restore.scope.schemas if (schema, marker) in existing.tables}
 
 
 def read_restores(connection: Connection) -> list[Restore]:

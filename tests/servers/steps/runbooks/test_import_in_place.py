@@ -1,4 +1,4 @@
-"""An import of many small tables into new schemas skips the staging schemas. The `mysql` client is the oracle."""
+"""An import of many small tables into an empty cluster skips the staging schemas. The `mysql` client is the oracle."""
 
 from contextlib import contextmanager
 from dataclasses import replace
@@ -65,6 +65,11 @@ def unfinished(group):
         return read_unfinished(connection, RESOURCE)
 
 
+def abandon(group):
+    cluster = ClusterHandle(SimpleNamespace(cluster=lambda _name: RESOURCE), "demo")
+    abandon_restores(cluster, Target(group[0].address, ROOT), "latest", dry_run=False)
+
+
 @contextmanager
 def after_the_rows(monkeypatch, action):
     create_programs = staging._create_programs
@@ -84,7 +89,7 @@ def kill_import(group, bucket, monkeypatch):
 
     with monkeypatch.context() as patch, pytest.raises(Killed):
         patch.setattr(in_place, "create_events", kill)
-        patch.setattr(in_place, "withdraw", kill)
+        patch.setattr(in_place, "_withdraw_after_failure", kill)
         import_text(bucket, group, TABLES, schema="shop")
 
 
@@ -114,16 +119,14 @@ def test_schema_that_an_application_could_use_is_staged(group, bucket, sql, appl
 
 
 @pytest.mark.variation
-@pytest.mark.parametrize("reason", ["root client", "existing schema", "large tables", "live parent"])
+@pytest.mark.parametrize("reason", ["root client", "other schema", "large tables", "linked schemas"])
 def test_import_is_staged(group, bucket, sql, monkeypatch, reason):
     text = TABLES
-    if reason == "existing schema":
-        sql("CREATE SCHEMA shop")
+    if reason == "other schema":
+        sql("CREATE SCHEMA shop2")
     elif reason == "large tables":
         monkeypatch.setattr(in_place, "MAX_BYTES_PER_TABLE", 1)
-    elif reason == "live parent":
-        sql("CREATE SCHEMA shop2")
-        sql("CREATE TABLE shop2.p (id INT PRIMARY KEY)")
+    elif reason == "linked schemas":
         child = "CREATE TABLE c (id INT PRIMARY KEY, CONSTRAINT k FOREIGN KEY (id) REFERENCES shop2.p (id));"
         text = f"SET foreign_key_checks = 0; {child} {TABLES}"
     with monkeypatch.context() as patch:
@@ -152,12 +155,14 @@ def test_failure_keeps_the_rows_of_a_client(group, bucket, sql, monkeypatch, app
             application("INSERT ON shop.*")
             with session(group[0].address, 3306, replace(ROOT, user="app", password="")) as connection:
                 query(connection, insert)
+            sql("DROP USER app")
         elif client == "prepared statement":
             with session(group[0].address, 3306, ROOT) as connection:
                 connection.cursor(prepared=True).execute(insert)
         elif client == "procedure":
             sql(f"CREATE PROCEDURE shop.p() BEGIN {insert}; DO 1; END")
             sql("CALL shop.p()")
+            sql("DROP PROCEDURE shop.p")
         else:
             sql(insert)
 
@@ -167,14 +172,44 @@ def test_failure_keeps_the_rows_of_a_client(group, bucket, sql, monkeypatch, app
     assert (sql(f"TABLE {aside}.u"), unfinished(group)) == ([(7,)], [])
 
 
+@pytest.mark.parametrize(
+    "addition", ["RENAME TABLE shop__before_00000000.mine TO shop.mine", "CREATE VIEW shop.mine AS SELECT 7"]
+)
+def test_failure_keeps_schemas_to_which_someone_has_added(group, bucket, sql, monkeypatch, addition):
+    sql("CREATE SCHEMA shop__before_00000000")
+    sql("CREATE TABLE shop__before_00000000.mine (id INT PRIMARY KEY)")
+    sql("INSERT INTO shop__before_00000000.mine VALUES (7)")
+    with after_the_rows(monkeypatch, lambda: sql(addition)), pytest.raises(StepError, match=r"added shop\.mine"):
+        import_text(bucket, group, TABLES + BAD_END, schema="shop")
+    assert [each.partial_data for each in unfinished(group)] == [True]
+    abandon(group)
+    assert sql("TABLE shop.mine") == [(7,)] and not sql("SHOW TABLES IN shop LIKE 'tiphys%'")
+
+
+def test_schema_that_has_replaced_that_of_a_killed_import_is_not_touched(group, bucket, sql, monkeypatch):
+    kill_import(group, bucket, monkeypatch)
+    for statement in ("DROP SCHEMA shop", "CREATE SCHEMA shop", "CREATE TABLE shop.t (id INT PRIMARY KEY)"):
+        sql(statement)
+    assert [each.partial_data for each in unfinished(group)] == [False]
+    with pytest.raises(Refused, match=r"already has shop\.t"):
+        import_text(bucket, group, TABLES.replace(" IF NOT EXISTS", ""), schema="shop")
+    assert (schemas(sql), sql("SHOW TABLES IN shop"), unfinished(group)) == (["shop"], [("t",)], [])
+
+
 @pytest.mark.variation
 def test_statement_cannot_change_a_schema_that_the_name_would_match_as_a_pattern(group, bucket, sql, monkeypatch):
-    sql("CREATE SCHEMA shopXa")
-    sql("CREATE TABLE shopXa.t (id INT PRIMARY KEY, n INT)")
+    create_table = staging._Stager._define_table
+
+    def create_neighbour_first(*arguments):
+        sql("CREATE SCHEMA IF NOT EXISTS shopXa")
+        sql("CREATE TABLE IF NOT EXISTS shopXa.t (id INT PRIMARY KEY, n INT)")
+        create_table(*arguments)
+
+    monkeypatch.setattr(staging._Stager, "_define_table", create_neighbour_first)
     monkeypatch.setattr(statements, "redirected", lambda action, *_: action.sql.replace(b"INTO t", b"INTO shopXa.t"))
-    with pytest.raises(StepError, match="denied"):
+    with pytest.raises(StepError, match="denied.*are now in shop_a__before_"):
         import_text(bucket, group, TABLES, schema="shop_a")
-    assert (schemas(sql), sql("TABLE shopXa.t")) == (["shopXa"], [])
+    assert sql("TABLE shopXa.t") == []
 
 
 def test_killed_import_is_repeated_and_its_tables_are_kept(group, bucket, sql, monkeypatch):
@@ -186,21 +221,24 @@ def test_killed_import_is_repeated_and_its_tables_are_kept(group, bucket, sql, m
 
     (aside,) = result.aside
     assert (sql("TABLE shop.v"), sql("TABLE shop.u"), sql(f"TABLE {aside}.u")) == ([(2,)], [], [(7,)])
+    assert sql("SHOW TABLES IN shop") == [("t",), ("u",), ("v",)]
     assert aside in result.notes[0] and not unfinished(group)
 
 
 @pytest.mark.variation
-@pytest.mark.parametrize("reason", ["another file", "application"])
+@pytest.mark.parametrize("reason", ["another file", "application", "added object"])
 def test_killed_import_that_may_be_in_use_must_be_abandoned(group, bucket, sql, monkeypatch, application, reason):
     kill_import(group, bucket, monkeypatch)
     text = TABLES.replace(" IF NOT EXISTS", "") if reason == "another file" else TABLES
     if reason == "application":
         application("SELECT ON shop.*")
-    with pytest.raises(Refused, match="is not finished.*abandon=true.*replace=true"):
-        import_text(bucket, group, text, schema="shop")
+    elif reason == "added object":
+        sql("CREATE PROCEDURE shop.mine() DO 1")
+    for is_dry_run in (True, False):
+        with pytest.raises(Refused, match="is not finished.*abandon=true.*replace=true"):
+            import_text(bucket, group, text, schema="shop", dry_run=is_dry_run)
     assert (schemas(sql), sql("TABLE shop.t")) == (["shop"], [(1, 2)])
 
-    cluster = ClusterHandle(SimpleNamespace(cluster=lambda _name: RESOURCE), "demo")
-    abandon_restores(cluster, Target(group[0].address, ROOT), "latest", dry_run=False)
+    abandon(group)
     result = import_text(bucket, group, TABLES.replace(" IF NOT EXISTS", ""), schema="shop", replace=True)
     assert len(result.aside) == 1 and sql("TABLE shop.v") == [(2,)]
