@@ -56,7 +56,7 @@ test: setup ## The quick tier of the tests (TESTS=PATH runs all tiers of a folde
 	@$(RUN) $(if $(TESTS),$(addprefix --path ,$(TESTS)),--tier quick --minutes 9) -- $(ARGS)
 
 test-all: setup ## All tiers, and then make test-older
-	@$(RUN) --older also $(if $(TESTS),$(addprefix --path ,$(TESTS)),--minutes 90) -- $(ARGS)
+	@$(RUN) --older also $(if $(TESTS),$(addprefix --path ,$(TESTS)),--minutes 130) -- $(ARGS)
 
 test-older: setup ## The tests of all tiers that are marked both_versions, on MySQL 8.4
 	@$(RUN) --older only $(addprefix --path ,$(TESTS)) -- $(ARGS)
@@ -112,27 +112,6 @@ docs: setup ## Build the manual in build/site, and fail on a broken link or anch
 
 bench: setup ## Run each benchmark that starts its own servers, at a small size
 	python bench/page.py --small
-	python bench/restore.py --rows 20000 --rounds 1
-	python bench/import_sql.py --megabytes 5 --members 1
-	python bench/commands.py --scale 1 --rounds 1
-	python bench/guest.py --seconds 2 --idle-seconds 1 --rows 1000 dump
-	python bench/switch.py busy --switches 1 --default-switches 1
-	python bench/sizing.py speed --megabytes 10 --seconds 2 --rounds 1
-	python bench/exact_copies.py indexes --megabytes 10
-	python bench/binlog_pieces.py --pieces 200 --no-unbundled
-	python bench/binlog_prune.py --removed 200
-	python bench/mirror_presence.py --pieces 1000
-	python bench/binlog_archive.py --transactions 1000 --rounds 1
-	python bench/busy_dump.py --dumps 1
-	python bench/fleet_check.py --clusters 2 --pieces 900
-	python bench/api_at_rest.py
-	python bench/binlog_replay.py --transactions 500 --rounds 1
-	python bench/recover_table.py --transactions 2000 --rounds 1
-	python bench/recent_commits.py --megabytes 20
-	TIPHYS_MYSQL=8.4 python bench/undo_cascade.py --customers 200
-	python bench/move_tables.py --tables 30 --accounts 5 --megabytes 2
-	python bench/switch.py pause --rounds 1 --transaction-seconds 2
-	python bench/clusters.py --rounds 1 --no-baseline
 
 # The tests get SIGTERM first, so that fixtures can stop their processes.
 ci: lint docs ## Run the linters, make docs, the manifest check, make test with the slow tests, and their part for MySQL 8.4

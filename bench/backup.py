@@ -19,10 +19,10 @@ import click
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from backup_parts.other_tools import SCHEMA, TOOLS
+from backup_parts.servers import s3_server
 from backup_parts.shapes import SHAPES, create, table_names
 from backup_parts.sides import FolderTool, Tiphys, mysqldump, plain_read
 from backup_parts.turns import Figures, take_turns
-from restore import s3_server
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.clients.s3.bucket import Bucket

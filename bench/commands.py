@@ -13,19 +13,14 @@ import click
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
-from command_parts import busy_day, operations, records, staging
+from command_parts import records, staging
 from command_parts.copies import JOBS, Copies
 from command_parts.shapes import SHAPES
 from command_parts.stopwatch import Stopwatch
 
 from tests.help.scenarios.platform_run import start, stop
 
-OTHER_CASES = {
-    "busy-day": busy_day.measure,
-    "records": records.measure,
-    "operations": operations.measure,
-    "staging": staging.measure,
-}
+OTHER_CASES = {"records": records.measure, "staging": staging.measure}
 CASES = (*SHAPES, *OTHER_CASES)
 
 

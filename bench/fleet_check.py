@@ -25,7 +25,6 @@ import click
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from binlog_parts.slow_proxy import slow_proxy
-from clusters import BACKUP_DAYS, Folder
 
 from steps.backups.binlogs.archive.documents import History, Piece, Status
 from steps.backups.binlogs.archive.layout import Archive
@@ -39,6 +38,7 @@ from tests.help.tiphys.fleet import Stored, add_cluster, add_namespace, finished
 
 PROJECT = Path(__file__).parents[1]
 BACKUP_HOURS = 23
+BACKUP_DAYS = (0, 1, 2, 3, 4, 5, 6, 10, 17, 24, 31, 45, 60, 90, 120, 150, 180)
 GROUP = str(uuid.uuid4())
 STEP = """
 import atexit, os, pathlib, time, steps.cli
@@ -51,6 +51,19 @@ read_servers = examine.read_servers
 examine.read_servers = lambda *arguments: time.sleep(1) or read_servers(*arguments)
 steps.cli.main()
 """
+
+
+class Folder:
+    """Writes objects directly into the S3 server's folder, which is much faster than uploading them."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+
+    def put(self, key: str, content: bytes) -> None:
+        (self.path / key).parent.mkdir(parents=True, exist_ok=True)
+        (self.path / key).write_bytes(content)
+
+    put_new = put
 
 
 def fields(kilobytes: int) -> list[dict[str, str]]:

@@ -1,6 +1,6 @@
 """Checks the sizes that `deploy-cluster memory=...` derives. It needs sysbench, and starts its own local platform.
 
-Usage: ``python bench/sizing.py speed`` or ``python bench/sizing.py memory 1Gi 2Gi 8Gi``. Prints JSON lines.
+Usage: ``python bench/sizing.py 1Gi 2Gi 8Gi``. Prints JSON lines.
 """
 
 import json
@@ -10,7 +10,6 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from statistics import median
 
 import click
 
@@ -87,10 +86,6 @@ class LoadedCluster(Subject):
         tables = [f"--tables={TABLES}", f"--table-size={self.rows}", "--rand-type=uniform"]
         return ["sysbench", "oltp_read_write", f"--mysql-host={self.host}", *tables, *words]
 
-    def transactions_per_second(self, seconds: int) -> float:
-        text = subprocess.check_output(self.sysbench("run", "--threads=8", f"--time={seconds}"), text=True)
-        return float(re.findall(r"transactions: .*\(([\d.]+) per sec", text)[0])
-
     def fill_buffers(self) -> None:
         """Write until the buffer pool and the message cache are full, and make the next member clone."""
         with self.connect() as connection:
@@ -107,34 +102,13 @@ class LoadedCluster(Subject):
         return [int(re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())[0]) // 1024 for pid in pids]
 
 
-@click.group()
-@click.pass_context
-def main(context: click.Context) -> None:
-    platform = context.obj = start()
-    context.call_on_close(lambda: stop(platform))
-    set_profiles(platform.kube, default={"mycnf": MYSQL_DEFAULTS})
-
-
-@main.command()
-@click.option("--megabytes", default=1000, help="Size of the data.")
-@click.option("--seconds", default=30, help="Duration of each round.")
-@click.option("--rounds", default=3, help="Number of times that each side runs.")
-@click.pass_obj
-def speed(platform: Platform, megabytes: int, seconds: int, rounds: int) -> None:
-    """Compare sysbench's transactions per second with memory=4Gi and without it."""
-    sides = {"default": LoadedCluster(platform, megabytes), "4Gi": LoadedCluster(platform, megabytes, memory="4Gi")}
-    rates: dict[str, list[float]] = {name: [] for name in sides}
-    for name in list(sides) * rounds:
-        rates[name].append(sides[name].transactions_per_second(seconds))
-    ratio = round(median(rates["4Gi"]) / median(rates["default"]), 2)
-    print(json.dumps({"bench": "sizing-speed", "megabytes": megabytes, "per_second": rates, "ratio": ratio}))
-
-
-@main.command()
+@click.command()
 @click.argument("limits", nargs=-1, required=True)
-@click.pass_obj
-def memory(platform: Platform, limits: tuple[str, ...]) -> None:
+def main(limits: tuple[str, ...]) -> None:
     """Measure the peak memory of servers with full buffers and 100 connections, during a backup and a clone."""
+    platform = start()
+    click.get_current_context().call_on_close(lambda: stop(platform))
+    set_profiles(platform.kube, default={"mycnf": MYSQL_DEFAULTS})
     for limit in limits:
         derived = server_size(int(amount(limit)), {})
         is_refused = not derived.fits

@@ -28,7 +28,7 @@ import mysql.connector
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
-from restore import used
+from backup_parts.servers import used
 
 from steps.backups.binlogs.archive.piece_file import PieceWriter
 from steps.clients.mysql.binlog.stream import follow

@@ -1,4 +1,4 @@
-"""The data of the dump benchmark: narrow rows, text keys, long texts, JSON documents, files and many small tables."""
+"""The data of the dump benchmark: narrow rows, text keys, long texts, JSON documents and files."""
 
 import io
 from contextlib import redirect_stderr
@@ -51,10 +51,7 @@ TABLES = {
 }
 NARROW = "narrow"
 NARROW_ROWS = 3_700_000
-MANY = "tables"
-MANY_TABLES = 1000
-SMALL_ROWS = 20
-SHAPES = (NARROW, *TABLES, MANY)
+SHAPES = (NARROW, *TABLES)
 GENERATED_ROWS = 200_000
 """Number of rows to generate with `load-sample-data`. Further rows are copied on the server, which is faster."""
 
@@ -71,8 +68,6 @@ def create(address: str, name: str, scale: float) -> None:
                 fill(alone(address), ROOT, SCHEMA, DataSet(rows // times, 1), parallel=2, replace=True)
             query(connection, f"DROP TABLE {SCHEMA}.tiphys_sample_data")
             multiply(connection, times)
-        elif name == MANY:
-            create_small_tables(connection, int(MANY_TABLES * scale))
         else:
             create_table(connection, name, int(TABLES[name].rows * scale))
         query(connection, f"ANALYZE TABLE {', '.join(table_names(connection))}")
@@ -84,13 +79,6 @@ def create_table(connection: Any, name: str, rows: int) -> None:
     query(connection, f"CREATE SCHEMA {SCHEMA}")
     query(connection, f"CREATE TABLE {SCHEMA}.{name} ({TABLES[name].columns})")
     query(connection, f"INSERT INTO {SCHEMA}.{name} {numbers} SELECT {TABLES[name].values} FROM numbers")
-
-
-def create_small_tables(connection: Any, count: int) -> None:
-    create_table(connection, "orders", SMALL_ROWS)
-    for number in range(1, count):
-        query(connection, f"CREATE TABLE {SCHEMA}.orders{number} LIKE {SCHEMA}.orders")
-        query(connection, f"INSERT INTO {SCHEMA}.orders{number} SELECT * FROM {SCHEMA}.orders")
 
 
 def multiply(connection: Any, times: int) -> None:

@@ -11,10 +11,9 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from restore import s3_environment
-
 from backup_parts import rclone
 from backup_parts.other_tools import SCHEMA, Tool, client
+from backup_parts.servers import s3_environment
 from backup_parts.shapes import table_names
 from backup_parts.turns import Figures
 from steps.clients.mysql.connection import SERVER_PORT, query, session

@@ -37,7 +37,7 @@ class Copies:
             if "import" in jobs and can_import:
                 self._import("import", file)
             if "single-rows" in jobs and can_import:
-                single_rows = self._dump("single.sql", "--skip-extended-insert")
+                single_rows = self._dump("single.sql", "--skip-extended-insert", "--no-autocommit")
                 self._load(partial(watch.time, "import of single rows", "mysql", partial(self._mysql, single_rows)))
                 self._import("import of single rows", single_rows)
         watch.share("mysqldump", "encrypted backup", ["plain backup"])

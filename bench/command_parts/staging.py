@@ -42,6 +42,7 @@ def measure(watch: Stopwatch, scale: int) -> None:
         watch.record("longest wait", "tiphys", float(run.outputs["write-downtime-seconds"]))
         watch.record("longest wait", "live", _longest_live_wait(watch))
         watch.sql(SOURCE, CHANGE.format("INT"))
+    watch.submit("delete-cluster", cluster=SOURCE, dry_run=False)
 
 
 @contextmanager

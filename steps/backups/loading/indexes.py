@@ -5,7 +5,7 @@ The foreign keys that use a deferred index are deferred too. The following index
 - Primary and unique keys. Group Replication requires such a key, and the keys detect duplicate rows.
 - The index of an AUTO_INCREMENT column, and indexes that foreign keys of other tables refer to.
 - Full-text indexes. Adding one later rebuilds the table on every member in turn. In a benchmark, that took 20% more
-  server time than maintaining the indexes during the load (bench/restore.py, 400,000 rows of twelve words each).
+  server time than maintaining the indexes during the load (400,000 rows of twelve words each).
 
 The order of a table's indexes is preserved, because the optimizer picks the first of two equally good indexes.
 """
