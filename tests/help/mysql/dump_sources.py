@@ -11,6 +11,7 @@ import mysql.connector
 
 from steps.clients.mysql.connection import query, quoted
 from tests.help import PROJECT
+from tests.help.runbooks.import_sql import DEFINER, ROOT_OR_LOCKED
 from tests.help.waiting import eventually
 from tiphys.local.mysql import packages, versions
 from tiphys.local.mysql.installation import MySQL, unpacked
@@ -31,9 +32,9 @@ _PORTABLE = {
         "constraint_name, referenced_table_name, REPLACE(delete_rule, 'RESTRICT', 'NO ACTION')",
     ),
     "check_constraints": ("constraint_schema", "'check'"),
-    "views": ("table_schema", "table_name, check_option, security_type, definer"),
-    "triggers": ("trigger_schema", "trigger_name, action_order, action_timing, action_statement, definer"),
-    "routines": ("routine_schema", "routine_name, routine_definition, routine_comment, security_type, definer"),
+    "views": ("table_schema", f"table_name, check_option, security_type, {DEFINER}"),
+    "triggers": ("trigger_schema", f"trigger_name, action_order, action_timing, action_statement, {DEFINER}"),
+    "routines": ("routine_schema", f"routine_name, routine_definition, routine_comment, security_type, {DEFINER}"),
     "events": ("event_schema", "event_name, event_definition, event_comment, starts, execute_at, time_zone"),
 }
 """The schema column and the compared columns of tables in information_schema. MariaDB has the same values in them."""
@@ -134,6 +135,6 @@ def describe(connection, portable):
                 found[name, "types"] = [re.sub(r"(?<=int|ear)\(\d+\)|(?<=geom)etry", "", each[1]) for each in columns]
             elif not portable:
                 # The server names a column's character set if the statement that created the table did.
-                definition = query(connection, f"SHOW CREATE TABLE {name}")[0][1]
+                definition = ROOT_OR_LOCKED.sub("DEFINER=default", query(connection, f"SHOW CREATE TABLE {name}")[0][1])
                 found[name, "definition"] = re.sub(r" CHARACTER SET \w+(?= COLLATE)", "", definition)
     return found

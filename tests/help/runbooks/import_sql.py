@@ -43,11 +43,11 @@ CREATE EVENT paused ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DISABLE DO DELET
 DUMP_OPTIONS = ("--routines", "--events", "--single-transaction")
 ROOT_OR_LOCKED = re.compile(r"DEFINER=`?(root|tiphys_definer_\w+)`?@\S+")
 """The `mysql` client leaves objects to root, and an import to its locked account."""
-_DEFINER = "REGEXP_REPLACE(definer, '^(root|tiphys_definer_.*)@.*', 'default')"
+DEFINER = "REGEXP_REPLACE(definer, '^(root|tiphys_definer_.*)@.*', 'default')"
 OBJECTS = (
-    f"SELECT trigger_name, action_order, action_statement, sql_mode, {_DEFINER} FROM information_schema.triggers"
+    f"SELECT trigger_name, action_order, action_statement, sql_mode, {DEFINER} FROM information_schema.triggers"
     " WHERE trigger_schema = %s ORDER BY 1",
-    f"SELECT routine_name, routine_definition, sql_mode, {_DEFINER} FROM information_schema.routines"
+    f"SELECT routine_name, routine_definition, sql_mode, {DEFINER} FROM information_schema.routines"
     " WHERE routine_schema = %s ORDER BY 1",
     "SELECT event_name, event_definition, starts FROM information_schema.events WHERE event_schema = %s ORDER BY 1",
     "SELECT default_collation_name FROM information_schema.schemata WHERE schema_name = %s",
