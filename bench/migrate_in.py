@@ -10,6 +10,7 @@ import shlex
 import subprocess
 import sys
 import tempfile
+import time
 from contextlib import redirect_stdout
 from pathlib import Path
 
@@ -17,8 +18,8 @@ import click
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
-from bench.import_sql import fill, settle
 from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import query, session
 from tests.help.backups.server import test_address, versity_bucket
 from tests.help.mysql.group import ROOT
 from tests.help.mysql.moving_shop import sql
@@ -34,6 +35,37 @@ arguments = "--namespace=tiphys --cluster=demo --workflow=bench --source=old --r
 migrate_in(arguments.split(), standalone_mode=False)
 print(re.search("VmHWM:(.*)kB", Path("/proc/self/status").read_text())[1])
 """
+TABLES, BATCH_ROWS = 4, 5000
+
+
+def fill(target: Target, megabytes: int) -> None:
+    with target.session() as connection:
+        query(connection, "CREATE DATABASE IF NOT EXISTS shop")
+        query(connection, f"SET cte_max_recursion_depth = {BATCH_ROWS}")
+        for number in range(megabytes):
+            table = f"shop.t{number % TABLES}"
+            query(
+                connection,
+                f"CREATE TABLE IF NOT EXISTS {table} (id BIGINT AUTO_INCREMENT PRIMARY KEY, customer INT,"
+                " total DECIMAL(10, 2), created DATETIME, note VARCHAR(200), KEY (customer))",
+            )
+            query(
+                connection,
+                f"INSERT INTO {table} WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i <"
+                f" {BATCH_ROWS}) SELECT NULL, RAND() * 1e6, RAND() * 1e4, NOW(), HEX(RANDOM_BYTES(75)) FROM n",
+            )
+
+
+def settle(target: Target, *statements: str) -> float:
+    """Run statements, wait until all members have applied everything, and return the time."""
+    with target.session() as connection:
+        for statement in statements:
+            query(connection, statement)
+        gtids = query(connection, "SELECT @@gtid_executed")[0][0]
+    for host in target.others:
+        with session(host, 3306, ROOT, read_timeout=None) as connection:
+            query(connection, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s)", [gtids])
+    return time.monotonic()
 
 
 def pipe(source: str, target: str) -> None:
