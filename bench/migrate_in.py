@@ -30,7 +30,9 @@ STEP = """
 import re
 from pathlib import Path
 from steps.runbooks.migrate_in.step import migrate_in
+from tests.help.runbooks.moves import Kube, execute_here
 
+Kube.execute = execute_here
 arguments = "--namespace=tiphys --cluster=demo --workflow=bench --source=old --rehearse=false"
 migrate_in(arguments.split(), standalone_mode=False)
 print(re.search("VmHWM:(.*)kB", Path("/proc/self/status").read_text())[1])
