@@ -133,7 +133,8 @@ def fill(kube: Kube, objects: Path, count: int, pieces: int) -> None:
             shared = objects / archive.prefix
         else:
             for folder in ("pieces", "files"):
-                (objects / archive.prefix / folder).symlink_to(shared / folder)
+                link = objects / archive.prefix / folder
+                link.symlink_to((shared / folder).relative_to(link.parent, walk_up=True))
 
 
 def measure(namespace: str, environment: dict[str, str], outputs: Path, count: int) -> dict[str, float]:
