@@ -29,6 +29,7 @@ import click
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
+from backup_parts.servers import used
 from backup_parts.turns import Figures, take_turns
 from binlog_parts.workloads import WORKLOADS
 
@@ -78,11 +79,6 @@ def new_server(*, in_group: bool) -> Iterator[Server]:
             server.kill()
 
 
-def cpu_seconds(server: Server) -> float:
-    fields = Path(f"/proc/{server.process.pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-
 def checksums(server: Server) -> list[tuple[str, int]]:
     tables = ", ".join(f"bench.{table}" for (table,) in sql(server, "SHOW TABLES IN bench"))
     return sql(server, f"CHECKSUM TABLE {tables}")
@@ -119,9 +115,9 @@ class Sides:
 
     def recovery(self, checkout: Path) -> Figures:
         with new_server(in_group=True) as target:
-            before = cpu_seconds(target)
+            before = used([target])
             figures = self._in_child(checkout, work="recovery", target=target.address)
-            figures["server_cpu_seconds"] = cpu_seconds(target) - before
+            figures["server_cpu_seconds"] = used([target]) - before
             assert checksums(target) == self.checksums
         return figures
 
@@ -131,7 +127,7 @@ class Sides:
             restore_from(files, Target(target.address, ROOT), name=self.backup, only=[], take_gtids=True)
             wait = f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{self.cluster.executed()}', 60)"
             running = "SELECT 1 FROM performance_schema.replication_applier_status WHERE service_state = 'ON'"
-            before = cpu_seconds(target)
+            before = used([target])
             started = time.monotonic()
             sql(
                 target,
@@ -141,7 +137,7 @@ class Sides:
             )
             while sql(target, wait) != [(0,)]:
                 assert sql(target, running), target.errors()
-            figures = {"seconds": time.monotonic() - started, "server_cpu_seconds": cpu_seconds(target) - before}
+            figures = {"seconds": time.monotonic() - started, "server_cpu_seconds": used([target]) - before}
             assert checksums(target) == self.checksums
         return figures
 

@@ -18,8 +18,8 @@ from steps.backups.loading.objects import create_events, create_views
 from steps.backups.loading.rows import Target
 from steps.backups.loading.state import enter_phase
 from steps.backups.swap.catalog import TRIGGER, read_catalog
-from steps.backups.swap.replace import drop_import_definer
-from steps.backups.swap.staging import TemporaryNames, qualified
+from steps.backups.swap.replace import drop_import_definer, drop_loading_account
+from steps.backups.swap.staging import qualified
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.clients.mysql.tokens import Name
 from steps.cluster.destruction.gate import Proof, Schemas, destroy, drop_if_empty
@@ -122,26 +122,29 @@ def load(
 
 def _withdraw_after_failure(connection: Connection, state: Restore, found: FileContents, proof: Unused) -> str:
     """Return a sentence about what is left, if anything is."""
-    if added := _foreign_objects(connection, state, found):
-        query(connection, f"DROP USER IF EXISTS {TemporaryNames(state).account}")
+    schemas = marked_schemas(state, read_existing_objects(connection))
+    if added := _foreign_objects(connection, state, schemas, found):
+        drop_loading_account(connection, state)
         return f"The incomplete schemas were kept, because someone has added {join_names(added)}. {ABANDON}."
     aside = withdraw(connection, state, proof)
     return describe_aside(aside) if aside else ""
 
 
-def check_repeatable(connection: Connection, target: Target, earlier: Restore, found: FileContents) -> None:
+def check_repeatable(
+    connection: Connection, target: Target, earlier: Restore, schemas: Collection[str], found: FileContents
+) -> None:
     """Raise Refused if the schemas of an interrupted import of the same file may be in use."""
     unfinished = f"an import into {earlier.scope} is not finished"
-    schemas = marked_schemas(earlier, read_existing_objects(connection))
-    if added := _foreign_objects(connection, earlier, found):
+    if added := _foreign_objects(connection, earlier, schemas, found):
         raise Refused.because([f"{unfinished}, and someone has added {join_names(added)}. {ABANDON}"])
     if accounts := _application_accounts(connection, target, schemas):
         raise Refused.because([f"{unfinished}, and {join_names(accounts)} can use its tables. {ABANDON}"])
 
 
-def _foreign_objects(connection: Connection, state: Restore, found: FileContents) -> list[str]:
+def _foreign_objects(
+    connection: Connection, state: Restore, schemas: Collection[str], found: FileContents
+) -> list[str]:
     """Return the objects in the import's schemas that are not from its file."""
-    schemas = marked_schemas(state, read_existing_objects(connection))
     own = {key_of(kind, name) for kind, name in found.objects}
     own |= {key_of("view", Name(schema, in_place_marker(state))) for schema in schemas}
     present = list_objects(connection).items()
@@ -149,7 +152,7 @@ def _foreign_objects(connection: Connection, state: Restore, found: FileContents
 
 
 def remove_temporary_objects(connection: Connection, state: Restore) -> None:
-    query(connection, f"DROP USER IF EXISTS {TemporaryNames(state).account}")
+    drop_loading_account(connection, state)
     if schemas := marked_schemas(state, read_existing_objects(connection)):
         query(connection, f"DROP VIEW {', '.join(qualified((name, in_place_marker(state))) for name in schemas)}")
 
@@ -216,7 +219,7 @@ def withdraw(connection: Connection, state: Restore, proof: Unused | None) -> li
     Returns:
         The schemas that now hold its tables. Those are kept unless the proof holds.
     """
-    query(connection, f"DROP USER IF EXISTS {TemporaryNames(state).account}")
+    drop_loading_account(connection, state)
     schemas = sorted(marked_schemas(state, read_existing_objects(connection)))
     if proof:
         with suppress(Refused):

@@ -334,7 +334,7 @@ def _imports_to_withdraw(connection: Connection, target: Target, result: Result)
             if not result.is_recorded_as(earlier):
                 reason = f"an import of another file into {earlier.scope} is not finished"
                 raise Refused.because([f"{reason}. {in_place.ABANDON}"])
-            in_place.check_repeatable(connection, target, earlier, found)
+            in_place.check_repeatable(connection, target, earlier, schemas, found)
             replaced.append(earlier)
         elif not schemas:
             replaced.append(earlier)

@@ -72,7 +72,8 @@ def result_in(lines: Iterable[str]) -> str:
     """Return the summary or the verdict of a step that has finished successfully, or an empty string."""
     for fields in map(_fields, lines):
         if fields.get("event") == "step-finished":
-            return str(fields.get("summary") or (fields.get("verdict") and f"Verdict: {fields['verdict']}") or "")
+            verdict = f"Verdict: {fields['verdict']}" if fields.get("verdict") else ""
+            return str(fields.get("summary") or verdict)
     return ""
 
 

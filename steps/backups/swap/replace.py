@@ -240,12 +240,17 @@ def discard(connection: Connection, target: Target, state: Restore) -> None:
         for schema in aside.schemas.values():
             drop_if_empty(worker, schema)
 
-    query(connection, f"DROP USER IF EXISTS {names.account}")
+    drop_loading_account(connection, state)
     with_short_locks(target, names.schemas, remove)
     set_read_only(connection, _read_only_schemas(connection, state), is_on=True)
     drop_unused_accounts(connection, state.accounts or [])
     drop_import_definer(connection, state)
     log("staged-tables-discarded", backup=state.backup, scope=str(state.scope))
+
+
+def drop_loading_account(connection: Connection, state: Restore) -> None:
+    """Drop the account with which an import creates its tables and rows, if it exists."""
+    query(connection, f"DROP USER IF EXISTS {TemporaryNames(state).account}")
 
 
 def drop_import_definer(connection: Connection, state: Restore) -> None:

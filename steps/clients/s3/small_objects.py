@@ -1,4 +1,4 @@
-"""Writes and reads small objects with libcurl, which needs a tenth of boto3's CPU time and does not hold the GIL.
+"""Writes and reads small objects with libcurl, which needs far less CPU time than boto3 and does not hold the GIL.
 
 boto3 still resolves the address, the region, the credentials, the proxy and the CA, and it parses error responses.
 """
