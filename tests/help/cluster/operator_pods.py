@@ -4,7 +4,7 @@ import json
 
 from steps.cluster.model.client import CLUSTER_LABEL
 from steps.cluster.model.operator.names import CONFIGURED_CONDITION
-from steps.cluster.state.operator.creation_record import CREATION_ANNOTATION
+from steps.cluster.state.operator.handler_record import CREATION_ANNOTATION, DELETION_ANNOTATION
 
 HOOK = "sleep 60 && mysqladmin -ulocalroot shutdown"
 PAST = "2020-01-01T00:00:30.052174+00:00"
@@ -41,7 +41,8 @@ def new_pod(name, *, record=None, **options):
     return pod
 
 
-def deleted_pod(name, *, finalizers=(), **options):
+def deleted_pod(name, *, finalizers=(), record=None, **options):
     pod = server_pod(name, **options)
     pod["metadata"] |= {"deletionTimestamp": "2027-01-01T00:02:00Z", "finalizers": list(finalizers)}
+    pod["metadata"]["annotations"] = {DELETION_ANNOTATION: record} if record else {}
     return pod

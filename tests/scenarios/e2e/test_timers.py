@@ -10,7 +10,7 @@ from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import has_condition, is_terminating, name_of
 from steps.clients.kube.workflows import NOT_COMPLETED
 from steps.cluster.model.policy.declaration import JOIN_GUARD
-from steps.cluster.state.operator.creation_record import CreationRecord
+from steps.cluster.state.operator.handler_record import HandlerRecord
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.local_platform import local_platform
 from tests.help.scenarios.platform_run import REAL_TIMERS, wait_for
@@ -67,7 +67,7 @@ def stop_operator(subject):
     """Stop the operator while it postpones the first new pod, and start it when that server could join."""
 
     def new_pods():
-        return [pod for pod in subject.kube.servers(subject.name) if CreationRecord.of(pod)]
+        return [pod for pod in subject.kube.servers(subject.name) if HandlerRecord.of(pod)]
 
     wait_for(new_pods, "a new server", RUN_SECONDS)
     with subject.platform.without_operator():

@@ -294,7 +294,7 @@ for part in ("attempts", "definition"):
         each.account for each in declarations().values() if each.changes
     ]
 JOINING = [GUARDS, REAP, VERIFICATIONS, *(each.account for each in declarations().values() if each.skips_timers)]
-ACCOUNTS_BY_MODULE["cluster/operations/shortcuts/early_join.py"] = JOINING
+ACCOUNTS_BY_MODULE["cluster/operations/shortcuts/early_retry.py"] = JOINING
 for part in ("early_shutdown", "watch"):
     ACCOUNTS_BY_MODULE[f"cluster/operations/shortcuts/{part}.py"] = [*JOINING, DELETIONS]
 SWITCHING = [REAP, *(each.account for each in declarations().values() if each.moves_primary)]

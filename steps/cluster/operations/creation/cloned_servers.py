@@ -16,7 +16,7 @@ from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.cluster.model.client import Kube
-from steps.cluster.state.operator.creation_record import CREATION_ANNOTATION
+from steps.cluster.state.operator.handler_record import CREATION_ANNOTATION
 from steps.cluster.state.operator.pending_work import registered_servers
 from steps.cluster.state.topology import OFFLINE, Topology, server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot

@@ -29,7 +29,7 @@ from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import claim_name, pod_name
 from steps.cluster.operations.creation.initial_data import refuse_initial_data
 from steps.cluster.operations.creation.old_server import USER, OldServer
-from steps.cluster.operations.shortcuts.early_join import wake_operator
+from steps.cluster.operations.shortcuts.early_retry import wake_operator
 from steps.cluster.state.operator.accounts import operator_login
 from steps.cluster.state.operator.sidecar import is_configured
 from steps.cluster.state.topology import server_addresses

@@ -15,7 +15,7 @@ from steps.cluster.operations.repair import actions
 from steps.cluster.operations.repair.plan import Action, Kind, RepairPlan, Request, make_plan
 from steps.cluster.operations.repair.state import Survey
 from steps.cluster.operations.repair.survey import Surveyor, has_started_replication
-from steps.cluster.state.operator.creation_record import CREATION_ANNOTATION
+from steps.cluster.state.operator.handler_record import CREATION_ANNOTATION
 from steps.cluster.state.topology import Topology, server_addresses
 from steps.core.errors import StepError
 from steps.core.log import log

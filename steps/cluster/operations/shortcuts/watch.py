@@ -1,19 +1,29 @@
 """Watches a cluster's pods in a thread, and takes each shortcut when it becomes possible."""
 
 import threading
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.cluster.model.handle import ClusterHandle
-from steps.cluster.operations.shortcuts.early_join import is_safe_to_add, postponed_pods, wake_operator
+from steps.cluster.operations.shortcuts.early_retry import (
+    is_safe_to_add,
+    postponed_joins,
+    postponed_removals,
+    wake_operator,
+)
 from steps.cluster.operations.shortcuts.early_shutdown import released_servers, shut_down
 from steps.core.log import log
 from steps.core.threads import in_background
 
 POLL_SECONDS = 1.0
+
+MAX_WAKES = 3
+"""For each pod. An attempt can meet the operator's probe of the cluster, and is then postponed again."""
 
 
 @contextmanager
@@ -34,13 +44,13 @@ def skipping_timers(cluster: ClusterHandle, is_needed: Callable[[], bool] = lamb
 
 
 class Shortcuts:
-    """Takes each shortcut at most once for a pod, so that the operator keeps its delays after a real error."""
+    """Limits the shortcuts for each pod, so that the operator keeps its delays after a real error."""
 
     def __init__(self, cluster: ClusterHandle, is_needed: Callable[[], bool] = lambda: True) -> None:
         self._cluster = cluster
         self._is_needed = is_needed
         self._stopped: set[str] = set()
-        self._woken: set[str] = set()
+        self._wakes: Counter[str] = Counter()
         self._reported: dict[str, str] = {}
 
     def take(self) -> None:
@@ -48,7 +58,9 @@ class Shortcuts:
         with self._logging_errors(self._cluster.name):
             pods = self._cluster.servers() if self._is_needed() else []
             self._stop_released_servers(pods)
-            self._wake_for_one_pod(pods)
+            self._wake_for_one_pod(postponed_joins(pods), partial(is_safe_to_add, self._cluster))
+            # In a cluster that stays, a postponed removal belongs to the operator's repair.
+            self._wake_for_one_pod(postponed_removals(pods), lambda _: self._cluster.read().is_being_deleted)
 
     def _stop_released_servers(self, pods: Sequence[Object]) -> None:
         for pod in released_servers(pods):
@@ -57,13 +69,13 @@ class Shortcuts:
                 if uid not in self._stopped and shut_down(self._cluster, pod):
                     self._stopped.add(uid)
 
-    def _wake_for_one_pod(self, pods: Sequence[Object]) -> None:
-        for pod in postponed_pods(pods):
+    def _wake_for_one_pod(self, pods: Sequence[Object], is_safe: Callable[[Object], bool]) -> None:
+        for pod in pods:
             uid = Meta(pod).uid
             with self._logging_errors(name_of(pod)):
-                if uid not in self._woken and is_safe_to_add(self._cluster, pod):
+                if self._wakes[uid] < MAX_WAKES and is_safe(pod):
                     wake_operator(self._cluster.kube, pod)
-                    self._woken.add(uid)
+                    self._wakes[uid] += 1
                     return
 
     @contextmanager

@@ -18,7 +18,7 @@ from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.state.cluster_set import query_metadata
-from steps.cluster.state.operator.creation_record import CREATION_ANNOTATION
+from steps.cluster.state.operator.handler_record import CREATION_ANNOTATION
 from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import StepError
 

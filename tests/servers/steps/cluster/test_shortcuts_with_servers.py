@@ -3,12 +3,12 @@
 import pytest
 
 from steps.cluster.model.handle import ClusterHandle
-from steps.cluster.model.operator.names import KOPF_FINALIZER, admin_secret
+from steps.cluster.model.operator.names import CONFIGURED_CONDITION, KOPF_FINALIZER, admin_secret
 from steps.cluster.operations.join_guard import guarding_joins
 from steps.cluster.operations.shortcuts.early_shutdown import shut_down
-from steps.cluster.operations.shortcuts.watch import Shortcuts
+from steps.cluster.operations.shortcuts.watch import MAX_WAKES, Shortcuts
 from steps.cluster.state.operator.accounts import ADMIN_KEYS
-from steps.cluster.state.operator.creation_record import CREATION_ANNOTATION, CreationRecord
+from steps.cluster.state.operator.handler_record import CREATION_ANNOTATION, DELETION_ANNOTATION, HandlerRecord
 from tests.help.backups.binlogs import sql
 from tests.help.cluster.operator_pods import kopf_record, server_pod
 from tests.help.cluster.own_group import own_group, write_outside_group
@@ -77,7 +77,7 @@ def test_operator_is_woken_only_for_a_server_that_it_can_add_without_a_loss(kube
     def is_woken(name, shortcuts=None):
         kube.annotate("pods", name, {CREATION_ANNOTATION: kopf_record()})
         (shortcuts or Shortcuts(cluster)).take()
-        record = CreationRecord.of(kube.get("pods", name))
+        record = HandlerRecord.of(kube.get("pods", name))
         kube.annotate("pods", name, {CREATION_ANNOTATION: None})
         return record.is_due
 
@@ -97,8 +97,30 @@ def test_operator_is_woken_only_for_a_server_that_it_can_add_without_a_loss(kube
     set_password("before the clone")
     assert not is_woken("demo-1", shortcuts), "the server rejects the operator"
     set_password("secret")
-    assert is_woken("demo-1", shortcuts)
-    assert not is_woken("demo-1", shortcuts), "the operator has failed again"
+    assert all(is_woken("demo-1", shortcuts) for _ in range(MAX_WAKES))
+    assert not is_woken("demo-1", shortcuts), "the operator keeps failing"
+
+    replace_pod(kube, server_pod("demo-1", address=joining.address, conditions=[CONFIGURED_CONDITION]))
+    assert is_woken("demo-1"), "a server with its data needs no readiness probe"
+    write_outside_group(joining, "RESET BINARY LOGS AND GTIDS")
+    assert not is_woken("demo-1"), "a rebuild may be about to clone into it"
+    replace_pod(kube, server_pod("demo-1", address=joining.address))
+    assert is_woken("demo-1")
 
     write_outside_group(joining, "CREATE SCHEMA errant")
     assert not is_woken("demo-1"), "the operator would overwrite that schema"
+
+
+def test_operator_is_woken_for_a_removal_only_if_the_cluster_is_being_deleted(kube, servers):
+    def is_woken():
+        Shortcuts(ClusterHandle(kube, "demo")).take()
+        return HandlerRecord.of(kube.get("pods", "demo-1")).is_due
+
+    held = {"finalizers": [KOPF_FINALIZER]}
+    kube.patch("pods", "demo-1", {"metadata": held | {"annotations": {DELETION_ANNOTATION: kopf_record()}}})
+    kube.delete("pods", "demo-1", grace_seconds=600)
+    assert not is_woken()
+
+    kube.patch_cluster("demo", {"metadata": held})
+    kube.delete("innodbclusters", "demo")
+    assert is_woken()

@@ -20,7 +20,7 @@ from steps.cluster.operations.group_mode import switch as mode_switch
 from steps.cluster.operations.group_mode.plan import Server as Said
 from steps.cluster.operations.group_mode.plan import numbering
 from steps.cluster.state import waiting
-from steps.cluster.state.operator.creation_record import CREATION_ANNOTATION
+from steps.cluster.state.operator.handler_record import CREATION_ANNOTATION
 from steps.cluster.state.topology import read_topology
 from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.errors import BadParameters, Refused, StepError, Temporary

@@ -6,9 +6,9 @@ import pytest
 
 from steps.clients.kube.pods import name_of
 from steps.cluster.model.operator.names import KOPF_FINALIZER, POD_FINALIZERS
-from steps.cluster.operations.shortcuts.early_join import postponed_pods
+from steps.cluster.operations.shortcuts.early_retry import postponed_joins, postponed_removals
 from steps.cluster.operations.shortcuts.early_shutdown import released_servers
-from steps.cluster.state.operator.creation_record import CREATION_ANNOTATION, CreationRecord
+from steps.cluster.state.operator.handler_record import CREATION_ANNOTATION, HandlerRecord
 from steps.core.runbook import declarations
 from tests.help.cluster.operator_pods import FUTURE, PAST, deleted_pod, kopf_record, new_pod
 
@@ -18,7 +18,7 @@ def released(*pods):
 
 
 def postponed(*pods):
-    return list(map(name_of, postponed_pods(pods)))
+    return list(map(name_of, postponed_joins(pods)))
 
 
 def test_server_is_released_only_without_the_operators_finalizers():
@@ -43,10 +43,10 @@ def test_server_that_has_exited_is_not_contacted():
     assert released(pod) == []
 
 
-def test_pod_is_postponed_once_it_is_configured_and_its_containers_are_ready():
+def test_pod_is_postponed_once_it_is_configured():
     assert postponed(new_pod("demo-1")) == ["demo-1"]
     assert postponed(new_pod("demo-1", conditions=["ContainersReady"])) == []
-    assert postponed(new_pod("demo-1", conditions=["mysql.oracle.com/configured"])) == []
+    assert postponed(new_pod("demo-1", conditions=["mysql.oracle.com/configured"])) == ["demo-1"]
 
 
 @pytest.mark.parametrize("next_attempt", [PAST, None])
@@ -73,6 +73,12 @@ def test_finished_or_unknown_record_is_left_alone(record):
     assert postponed(new_pod("demo-1", record=record), new_pod("demo-2")) == ["demo-2"]
 
 
+def test_removals_are_postponed_only_while_the_operator_removes_no_other_server():
+    waiting = [deleted_pod(name, record=kopf_record()) for name in ("demo-0", "demo-1")]
+    assert list(map(name_of, postponed_removals([*waiting, new_pod("demo-2")]))) == ["demo-1", "demo-0"]
+    assert postponed_removals([*waiting, deleted_pod("demo-2", record=kopf_record(PAST))]) == []
+
+
 def test_time_without_a_zone_is_read():
     assert postponed(new_pod("demo-1", record=kopf_record(FUTURE.removesuffix("+00:00")))) == ["demo-1"]
 
@@ -80,7 +86,7 @@ def test_time_without_a_zone_is_read():
 def test_waking_removes_only_the_time():
     pod = new_pod("demo-1")
     before = json.loads(pod["metadata"]["annotations"][CREATION_ANNOTATION])
-    assert json.loads(CreationRecord.of(pod).without_delay()) | {"delayed": FUTURE} == before
+    assert json.loads(HandlerRecord.of(pod).without_delay()) | {"delayed": FUTURE} == before
 
 
 def test_drills_take_no_shortcuts():

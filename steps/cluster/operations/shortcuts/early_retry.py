@@ -1,6 +1,7 @@
-"""Makes the operator look at a new pod as soon as it can add that server.
+"""Makes the operator look at a pod again as soon as it can add or remove that server.
 
-After each look at a pod that is not configured yet, the operator doubles its delay, from 30 s to five minutes.
+After each look at a pod that is not configured yet, the operator doubles its delay, from 30 s to five minutes. It also
+handles one pod of a cluster at a time, and postpones any other by 10 s.
 """
 
 from collections.abc import Sequence
@@ -15,7 +16,7 @@ from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import pod_name
 from steps.cluster.state.operator.accounts import operator_login
-from steps.cluster.state.operator.creation_record import CREATION_ANNOTATION, CreationRecord
+from steps.cluster.state.operator.handler_record import HandlerRecord
 from steps.cluster.state.operator.sidecar import is_configured
 from steps.cluster.state.topology import executed_gtids, read_topology
 from steps.core.log import log
@@ -23,26 +24,31 @@ from steps.core.log import log
 TIMEOUT_SECONDS = 3.0
 
 
-def postponed_pods(pods: Sequence[Object]) -> list[Object]:
-    """Return the new pods that only wait for the operator's next attempt.
+def postponed_joins(pods: Sequence[Object]) -> list[Object]:
+    """Return the new pods that only wait for the operator's next attempt."""
+    new = [pod for pod in pods if not is_terminating(pod)]
+    return [pod for pod in _postponed(new) if is_configured(pod)]
 
-    There are none while an attempt is due, because the operator adds one server at a time and postpones any other.
-    """
-    new = [(pod, record) for pod in pods if (record := CreationRecord.of(pod)) and not is_terminating(pod)]
-    if any(record.is_due for _, record in new):
+
+def postponed_removals(pods: Sequence[Object]) -> list[Object]:
+    """Return the deleted pods that wait for the operator's next attempt. Pod 0 is last, because it ends the group."""
+    deleted = [pod for pod in pods if is_terminating(pod)]
+    return sorted(_postponed(deleted), key=name_of, reverse=True)
+
+
+def _postponed(pods: Sequence[Object]) -> list[Object]:
+    """There are none while an attempt is due, because the operator would postpone them again."""
+    records = [(pod, record) for pod in pods if (record := HandlerRecord.of(pod))]
+    if any(record.is_due for _, record in records):
         return []
-    return [pod for pod, record in new if record.is_postponed and _has_started(pod)]
-
-
-def _has_started(pod: Object) -> bool:
-    """The operator needs only a configured pod. The probes' delay lets the clone of `rebuild-member` start first."""
-    return is_configured(pod) and has_condition(pod, "ContainersReady")
+    return [pod for pod, record in records if record.is_postponed]
 
 
 def is_safe_to_add(cluster: ClusterHandle, pod: Object) -> bool:
     """Return whether the operator can add a server now, and would overwrite no transaction if it did.
 
     A run that clones a backup into the servers, or adopts their old volumes, needs the time until the next attempt.
+    An empty server joins a group only after its readiness probe, because `rebuild-member` starts its clone until then.
 
     Raises:
         StepError: The server does not accept the operator's login.
@@ -56,6 +62,9 @@ def is_safe_to_add(cluster: ClusterHandle, pod: Object) -> bool:
         return not own or _has_initial_data(resource)
     if resource.server_count == 1:
         return True
+    may_start_clone = not own and not has_condition(pod, "ContainersReady")
+    if may_start_clone:
+        return False
     primary = read_topology(cluster.with_credentials(operator), timeout=TIMEOUT_SECONDS).primary
     return primary is not None and not own - _transactions(primary.address, primary.pod, operator)
 
@@ -77,8 +86,8 @@ def wake_operator(kube: Kube, pod: Object) -> None:
     Raises:
         Conflict: The pod has changed since it was read.
     """
-    record = CreationRecord.of(pod)
+    record = HandlerRecord.of(pod)
     if record and record.is_postponed:
-        patch = {"metadata": {"annotations": {CREATION_ANNOTATION: record.without_delay()}}}
+        patch = {"metadata": {"annotations": {record.annotation: record.without_delay()}}}
         kube.patch("pods", name_of(pod), patch, resource_version=Meta(pod).resource_version)
         log("operator-woken", pod=name_of(pod))

@@ -1,4 +1,4 @@
-"""The operator's record of its attempts to add a new pod's server.
+"""The operator's record of its attempts to add a new pod's server, or to remove a deleted pod's server.
 
 kopf, the operator's framework, keeps that record in an annotation until an attempt has succeeded. It reads the record
 again whenever the pod changes (`HandlerState` in kopf 1.43).
@@ -12,27 +12,31 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import is_terminating
 from steps.core.timestamps import require_time
 
 CREATION_ANNOTATION = "kopf.zalando.org/on_pod_create"
+DELETION_ANNOTATION = "kopf.zalando.org/on_pod_delete"
 
 _NEXT_ATTEMPT = "delayed"
 
 
 @dataclass(frozen=True)
-class CreationRecord:
-    """The annotation's fields. `next_attempt` is None if the operator does not wait."""
+class HandlerRecord:
+    """An annotation with its fields. `next_attempt` is None if the operator does not wait."""
 
+    annotation: str
     fields: Mapping[str, Any]
     next_attempt: datetime | None
 
     @classmethod
-    def of(cls, pod: Object) -> CreationRecord | None:
+    def of(cls, pod: Object) -> HandlerRecord | None:
         """Return a pod's record, or None if it has none in a known format."""
+        annotation = DELETION_ANNOTATION if is_terminating(pod) else CREATION_ANNOTATION
         try:
-            fields = json.loads(Meta(pod).annotations[CREATION_ANNOTATION])
+            fields = json.loads(Meta(pod).annotations[annotation])
             text = fields.get(_NEXT_ATTEMPT)
-            return cls(fields, require_time(text) if text else None)
+            return cls(annotation, fields, require_time(text) if text else None)
         except KeyError, ValueError, TypeError, AttributeError:
             return None
 
