@@ -69,6 +69,11 @@ def is_safe_to_add(cluster: ClusterHandle, pod: Object) -> bool:
     return primary is not None and not own - _transactions(primary.address, primary.pod, operator)
 
 
+def is_safe_to_remove(cluster: ClusterHandle) -> bool:
+    """Return whether the operator would only remove a server now. Without a primary, it would attempt a repair."""
+    return cluster.read().is_being_deleted or read_topology(cluster, timeout=TIMEOUT_SECONDS).primary is not None
+
+
 def _has_initial_data(resource: Cluster) -> bool:
     """The sidecar loads that data before it reports the pod as configured."""
     return "initDB" in resource.spec

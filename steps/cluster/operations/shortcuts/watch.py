@@ -12,6 +12,7 @@ from steps.clients.kube.pods import name_of
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.shortcuts.early_retry import (
     is_safe_to_add,
+    is_safe_to_remove,
     postponed_joins,
     postponed_removals,
     wake_operator,
@@ -59,8 +60,7 @@ class Shortcuts:
             pods = self._cluster.servers() if self._is_needed() else []
             self._stop_released_servers(pods)
             self._wake_for_one_pod(postponed_joins(pods), partial(is_safe_to_add, self._cluster))
-            # In a cluster that stays, a postponed removal belongs to the operator's repair.
-            self._wake_for_one_pod(postponed_removals(pods), lambda _: self._cluster.read().is_being_deleted)
+            self._wake_for_one_pod(postponed_removals(pods), lambda _: is_safe_to_remove(self._cluster))
 
     def _stop_released_servers(self, pods: Sequence[Object]) -> None:
         for pod in released_servers(pods):

@@ -111,16 +111,21 @@ def test_operator_is_woken_only_for_a_server_that_it_can_add_without_a_loss(kube
     assert not is_woken("demo-1"), "the operator would overwrite that schema"
 
 
-def test_operator_is_woken_for_a_removal_only_if_the_cluster_is_being_deleted(kube, servers):
+def test_operator_is_woken_for_a_removal_unless_it_would_attempt_a_repair(kube, servers):
     def is_woken():
+        kube.annotate("pods", "demo-1", {DELETION_ANNOTATION: kopf_record()})
         Shortcuts(ClusterHandle(kube, "demo")).take()
         return HandlerRecord.of(kube.get("pods", "demo-1")).is_due
 
-    held = {"finalizers": [KOPF_FINALIZER]}
-    kube.patch("pods", "demo-1", {"metadata": held | {"annotations": {DELETION_ANNOTATION: kopf_record()}}})
+    held = {"metadata": {"finalizers": [KOPF_FINALIZER]}}
+    kube.patch("pods", "demo-1", held)
     kube.delete("pods", "demo-1", grace_seconds=600)
+    assert is_woken()
+
+    for server in reversed(servers):
+        sql(server, "STOP GROUP_REPLICATION")
     assert not is_woken()
 
-    kube.patch_cluster("demo", {"metadata": held})
+    kube.patch_cluster("demo", held)
     kube.delete("innodbclusters", "demo")
     assert is_woken()
