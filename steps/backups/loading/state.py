@@ -156,7 +156,7 @@ def swap_markers(restore: Restore) -> tuple[tuple[str, str], tuple[str, str]]:
     The marker is an empty table that the swap's RENAME TABLE statement also renames. Its current name therefore shows
     whether the swap has happened.
     """
-    return (SCHEMA, f"tiphys_{restore.id[:8]}_pending"), (SCHEMA, f"tiphys_{restore.id[:8]}_swapped")
+    return (SCHEMA, f"{restore.prefix}pending"), (SCHEMA, f"{restore.prefix}swapped")
 
 
 def is_swapped(restore: Restore, there: ExistingObjects) -> bool:

@@ -17,13 +17,11 @@ from steps.cluster.state.restores.state import (
     DAMAGED,
     DISCARDING,
     ENDED_PHASES,
-    IN_PLACE,
     REPLACE_PHASES,
-    ROLLING_BACK,
     SCHEMA,
     Restore,
-    marked_schemas,
     read_restores,
+    was_dropped,
 )
 from steps.cluster.state.topology import Topology
 from steps.core.advice import Advice, Risk, manual
@@ -147,14 +145,12 @@ def _inferred(record: Restore) -> dict[str, str]:
 
 
 def _has_partial_data(record: Restore, existing: ExistingObjects) -> bool:
-    if record.phase == IN_PLACE:
-        return bool(marked_schemas(record, existing))
     if record.phase in REPLACE_PHASES:
         # The swap moves some staged tables into the live schemas before it renames them.
-        prefix = f"tiphys_{record.id[:8]}_new_"
+        prefix = f"{record.prefix}new_"
         return state.is_swapped(record, existing) or any(name.startswith(prefix) for _, name in existing.tables)
     # Dropping the restored objects also ends a restore, as in `find_resumable`.
-    return bool(record.scope.conflicts(existing)) or record.phase in ("aside", ROLLING_BACK)
+    return not was_dropped(record, existing)
 
 
 def refuse_unfinished_restore(

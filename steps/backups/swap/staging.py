@@ -43,7 +43,7 @@ class TemporaryNames:
     @property
     def prefix(self) -> str:
         """The prefix of every temporary name."""
-        return f"tiphys_{self.restore.id[:8]}_"
+        return self.restore.prefix
 
     @property
     def account(self) -> str:

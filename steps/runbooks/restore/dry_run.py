@@ -166,7 +166,7 @@ def plan_load(
         replaced, kept = _live_objects(connection, plan)
         accounts = {("account", name) for name in accounts_to_create(connection, present, plan)}
     # An interrupted swap can leave staged tables in the live schemas.
-    replaced = {(kind, name) for kind, name in replaced if f".`tiphys_{state.id[:8]}_" not in name}
+    replaced = {(kind, name) for kind, name in replaced if f".`{state.prefix}" not in name}
     scope += [f"{'replace' if item in wanted else 'remove'} {' '.join(item)}" for item in replaced]
     scope += [f"create account {name}" for _, name in accounts]
     groups = {

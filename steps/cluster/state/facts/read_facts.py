@@ -19,7 +19,8 @@ from steps.cluster.state.topology import QUEUES_SQL, Topology, executed_gtids, s
 from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.errors import StepError
 from steps.core.polling import poll
-lazy from steps.cluster.state.restores.state import ENDED_PHASES, LOCK, read_restores
+lazy from steps.cluster.state.restores.scope import read_existing_objects
+lazy from steps.cluster.state.restores.state import ENDED_PHASES, LOCK, read_restores, was_dropped
 
 KEYLESS_SQL = (
     "SELECT CONCAT(t.table_schema, '.', t.table_name) FROM information_schema.tables t"
@@ -158,6 +159,9 @@ def open_restores(connection: Connection) -> list[OpenRestore]:
     """Return the unfinished restores that are recorded on a server."""
     restores = [restore for restore in read_restores(connection) if restore.phase not in ENDED_PHASES]
     running = bool(restores) and query(connection, "SELECT IS_USED_LOCK(%s)", [LOCK])[0][0] is not None
+    if restores and not running:
+        existing = read_existing_objects(connection)
+        restores = [restore for restore in restores if not was_dropped(restore, existing)]
     return [
         OpenRestore(backup=restore.backup, phase=restore.phase, workflow=restore.workflow, running=running)
         for restore in restores

@@ -32,7 +32,10 @@ ROUTER_KEYS = ("routerUsername", "routerPassword")
 _OPERATOR_NAME = re.compile(r"mysql(admin|router)(-[A-Za-z0-9]{10})?")
 """The operator's and the Routers' account. Operator 9.3 added the suffix (cluster_objects.py, router_objects.py)."""
 
-STEP_ACCOUNTS = f"^(root|mysqladmin(-[A-Za-z0-9]{{10}})?|{ARCHIVER}|tiphys_script|tiphys_[0-9a-f]{{8}}_import)$"
+LOADING_ACCOUNT = "tiphys_[0-9a-f]{8}_import"
+"""Matches the name of the account with which an import loads a file."""
+
+STEP_ACCOUNTS = f"^(root|mysqladmin(-[A-Za-z0-9]{{10}})?|{ARCHIVER}|tiphys_script|{LOADING_ACCOUNT})$"
 """Matches the user names with which steps log in, other than an administrator that is not called root."""
 
 _GENERATED_NAME = re.compile(

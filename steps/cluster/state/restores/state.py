@@ -75,16 +75,29 @@ class Restore:
     failure: str = ""
     seconds: float = field(default=0.0)
 
+    @property
+    def prefix(self) -> str:
+        """The prefix of the names of its temporary objects."""
+        return f"tiphys_{self.id[:8]}_"
+
 
 def in_place_marker(restore: Restore) -> str:
     """Return the name of the view that an unfinished import in place has in each schema that it has created."""
-    return f"tiphys_{restore.id[:8]}_importing"
+    return f"{restore.prefix}importing"
 
 
 def marked_schemas(restore: Restore, existing: ExistingObjects) -> set[str]:
     """Return the schemas that an import in place has created. A later schema with the same name has no marker."""
     marker = in_place_marker(restore)
     return {schema for schema in restore.scope.schemas if (schema, marker) in existing.tables}
+
+
+def was_dropped(restore: Restore, existing: ExistingObjects) -> bool:
+    """Return whether none of the objects remain that an unfinished restore has loaded without staging them."""
+    if restore.phase == IN_PLACE:
+        return not marked_schemas(restore, existing)
+    is_moving_tables = restore.phase in (*REPLACE_PHASES, "aside", ROLLING_BACK)
+    return not is_moving_tables and not restore.scope.conflicts(existing)
 
 
 def read_restores(connection: Connection) -> list[Restore]:

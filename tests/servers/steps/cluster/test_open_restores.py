@@ -10,6 +10,7 @@ from steps.cluster.state.facts.values import OpenRestore
 from steps.cluster.state.restores.recovery import CHANNEL, RecoveryState
 from steps.cluster.state.restores.state import LOCK
 from tests.help.mysql.group import ROOT, Server
+from tests.help.waiting import eventually
 
 
 def test_unfinished_restore_is_found_with_its_running_state(server: Server) -> None:
@@ -17,18 +18,25 @@ def test_unfinished_restore_is_found_with_its_running_state(server: Server) -> N
         assert open_restores(connection) == []
         for statement in restore_state._TABLES:
             query(connection, statement)
+        query(connection, "CREATE SCHEMA half")
         columns = "id, backup, fingerprint, names, tables, invisible_key, phase, workflow, gtids"
         for number, phase in enumerate(("rows", "done")):
             query(
                 connection,
                 f"INSERT INTO tiphys.restores ({columns})"
-                " VALUES (%s, 's3://b/x/', 'f', '[]', '[]', 0, %s, 'restore-1', '')",
+                " VALUES (%s, 's3://b/x/', 'f', '[\"half\"]', '[]', 0, %s, 'restore-1', '')",
                 [str(number), phase],
             )
         assert open_restores(connection) == [OpenRestore("s3://b/x/", "rows", "restore-1", running=False)]
         with session(server.address, SERVER_PORT, ROOT, what="server") as worker:
             query(worker, "SELECT GET_LOCK(%s, 1)", [LOCK])
             assert open_restores(connection)[0].running
+        query(connection, "UPDATE tiphys.restores SET phase = 'damaged' WHERE id = '0'")
+        assert [restore.phase for restore in open_restores(connection)] == ["damaged"]
+        query(connection, "DROP SCHEMA half")  # That is the advice of check-cluster.
+        eventually(lambda: open_restores(connection) == [])
+        query(connection, "UPDATE tiphys.restores SET phase = 'swap' WHERE id = '0'")
+        assert [restore.phase for restore in open_restores(connection)] == ["swap"]
         query(connection, "UPDATE tiphys.restores SET phase = 'done'")
         assert open_restores(connection) == []
 
