@@ -25,7 +25,7 @@ from steps.clients.mysql.tokens import Name
 from steps.cluster.destruction.gate import Proof, Schemas, destroy, drop_if_empty
 from steps.cluster.model.application_account import IMPORT_DEFINER, MAX_PATTERN, escaped
 from steps.cluster.state.activity.clients import application_clients
-from steps.cluster.state.operator.accounts import LOCAL_ROOT, is_internal
+from steps.cluster.state.operator.accounts import LOADING_ACCOUNT, LOCAL_ROOT, is_internal
 from steps.cluster.state.restores.scope import displaced_schema_name, is_displaced_schema, read_existing_objects
 from steps.cluster.state.restores.state import IN_PLACE, ROLLED_BACK, Restore, in_place_marker, marked_schemas
 from steps.core.blocker import Refusal
@@ -46,7 +46,6 @@ ABANDON = "Abandon the import with the runbook restore (abandon=true, backup=lat
 
 _PLAIN_NAME = re.compile(r"[A-Za-z0-9_$-]+")
 """A name that is the same in every character set that a file can choose."""
-_LOADING_ACCOUNT = re.compile(r"tiphys_[0-9a-f]{8}_import")
 _WRITES = """
 SELECT CAST(user AS CHAR), SUM(sum_rows_affected + IF(event_name = 'statement/sql/call_procedure', count_star, 0))
 FROM performance_schema.events_statements_summary_by_user_by_event_name
@@ -84,7 +83,7 @@ def _application_accounts(connection: Connection, target: Target, schemas: Colle
 
 
 def _is_own(user: str) -> bool:
-    return is_internal(user) or user.startswith(IMPORT_DEFINER) or bool(_LOADING_ACCOUNT.fullmatch(user))
+    return is_internal(user) or user.startswith(IMPORT_DEFINER) or bool(re.fullmatch(LOADING_ACCOUNT, user))
 
 
 def _root_users(target: Target) -> set[str]:

@@ -184,7 +184,8 @@ def _load(
             _swap(connection, target, state, transfer.guard if transfer else None)
     except Rejected as error:
         if error.name in found.converted and error.errno in _ENGINE_LIMITS:
-            raise adaptation_error(str(error.name), "engine changed to InnoDB", error.cause) from None
+            failure = adaptation_error(str(error.name), "engine changed to InnoDB", error.cause)
+            raise failure.add_sequels(*error.sequels or ["Nothing was changed."]) from None
         raise
     return state
 

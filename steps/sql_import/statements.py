@@ -13,8 +13,11 @@ from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
 from steps.clients.mysql.tokens import Name, Token, replace_tokens, tokenize
 from steps.cluster.model.application_account import grant_patterns
+from steps.core.advice import manual
 from steps.core.errors import StepError
 from steps.sql_import.reading.model import Action, Rows, Session
+
+CORRECT_THE_FILE = "Correct the file and import it again."
 
 HEAD_BYTES = 600
 """Length of the start of an INSERT that is searched for the table's name."""
@@ -40,7 +43,7 @@ class Rejected(StepError):
         reason = f"{self.errno}: {_ROW_ERRORS[self.errno]}" if hidden else without_row_values(str(error))
         subject = f" ({action.kind} {action.name})" if action.kind else ""
         self.cause = f"MySQL rejected line {action.line} of the file{subject}: {reason.rstrip('.')}."
-        super().__init__(f"{self.cause} Correct the file and import it again.")
+        super().__init__(f"{self.cause} {CORRECT_THE_FILE}", advice=[manual(CORRECT_THE_FILE, self.cause)])
 
 
 def value_warnings(connection: Connection, count: int) -> list[int]:

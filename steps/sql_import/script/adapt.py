@@ -8,6 +8,7 @@ from steps.backups.dump_format.ddl_reader import create_table, table_shape
 from steps.backups.loading.adapt import UUID_COLUMN
 from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
 from steps.clients.mysql.tokens import Name
+from steps.core.advice import manual
 from steps.core.errors import StepError
 from steps.sql_import.reading.interpreter import NO_KEY
 from steps.sql_import.reading.model import BadFile, FileContents
@@ -39,13 +40,13 @@ def adapt_table(connection: Connection, name: Name, definition: str, found: File
     except mysql.connector.Error as error:
         if not refuses_statement(error):
             raise
-        raise adaptation_error(f"{name} (line {found.line})", ", ".join(changes), str(error)) from None
+        failure = adaptation_error(f"{name} (line {found.line})", ", ".join(changes), str(error))
+        raise failure.add_sequels("Nothing was changed.") from None
     for change in changes:
         found.adapt(change)
 
 
 def adaptation_error(table: str, change: str, cause: str) -> StepError:
-    return StepError(
-        f"The import's adaptation of {table} failed ({change}): {cause.rstrip('.')}. Nothing was changed. A group "
-        "needs InnoDB and a primary key, so change the table in the file until it can have both."
-    )
+    reason = f"The import's adaptation of {table} failed ({change}): {cause.rstrip('.')}."
+    remedy = "A group needs InnoDB and a primary key, so change the table in the file until it can have both."
+    return StepError(f"{reason} {remedy}", advice=[manual(remedy, reason)])
