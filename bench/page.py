@@ -27,6 +27,9 @@ from tests.help import PROJECT
 from tiphys.local.mysql import packages
 
 README_FIGURES = re.compile(r"(?<=\n## Figures\n\n).*?(?=\n\n## )", re.DOTALL)
+PAGE = PROJECT / "docs/benchmarks.md"
+KUBERNETES_SECTION = re.compile(r"## On Kubernetes\n.*?(?=\n\n## )", re.DOTALL)
+"""The part of the page that real_stack.py writes."""
 
 
 @dataclass
@@ -90,23 +93,32 @@ def seconds(value: float) -> str:
     return f"{value:.2f} s" if value < 1 else f"{value:.1f} s"
 
 
+def measured_commit(*, may_differ: bool = False) -> str:
+    if not may_differ and output("git", "status", "--porcelain", "--", "*.py", "*.lua"):
+        raise click.ClickException("The page names a commit, but the code has changed. Commit it first.")
+    return output("git", "rev-parse", "--short=8", "HEAD")
+
+
+def page_templates() -> jinja2.Environment:
+    loader = jinja2.FileSystemLoader(PROJECT / "bench/page_parts")
+    return jinja2.Environment(loader=loader, undefined=jinja2.StrictUndefined, line_statement_prefix="%")
+
+
 @click.command()
 @click.option("--small", is_flag=True, help="Try the scripts at small sizes, and write into build/bench instead.")
 def main(small: bool) -> None:
     """Measure and write the page."""
     if missing := [program for program in ("sysbench", "zstd") if not shutil.which(program)]:
         raise click.ClickException(f"Install {' and '.join(missing)} from your distribution's packages.")
-    if not small and output("git", "status", "--porcelain", "--", "*.py", "*.lua"):
-        raise click.ClickException("The page names a commit, but the code has changed. Commit it first.")
+    commit = measured_commit(may_differ=small)
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # The step image has compiled modules too.
-    commit = output("git", "rev-parse", "--short=8", "HEAD")
     measurements = Measurements(PROJECT / "build/bench" / commit, small)
     measurements.folder.mkdir(parents=True, exist_ok=True)
-    loader = jinja2.FileSystemLoader(PROJECT / "bench/page_parts")
-    templates = jinja2.Environment(loader=loader, undefined=jinja2.StrictUndefined, line_statement_prefix="%")
+    templates = page_templates()
     templates.filters["s"] = seconds
     templates.globals.update(run=measurements.run, ratio=measurements.ratio, compare=measurements.compare)
     context = {"commit": commit, "machine": describe_machine(), "versions": versions()}
+    [context["kubernetes_section"]] = KUBERNETES_SECTION.findall(PAGE.read_text())
     page = templates.get_template("benchmarks.md.j2").make_module(context)
     files = {
         "docs/benchmarks.md": str(page),

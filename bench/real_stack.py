@@ -3,8 +3,9 @@
 Each round deploys a cluster of three empty servers, changes it and deletes it. For the comparisons, the join guard is
 off, so that nothing of Tiphys acts on the cluster.
 
-Usage: ``python bench/real_stack.py KUBECONFIG [--rounds 3]``. Prints one JSON line for each round, and one with the
-medians. It needs the cluster of docs/end-to-end.md without Argo Events, and uses a new namespace.
+Usage: ``python bench/real_stack.py KUBECONFIG [--rounds 3]``. Prints one JSON line for each round, and writes its
+section of docs/benchmarks.md. It needs the cluster of docs/end-to-end.md without Argo Events, and uses a new
+namespace.
 """
 
 import json
@@ -13,24 +14,28 @@ import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from pathlib import Path
 
 import click
+from page import KUBERNETES_SECTION, PAGE, describe_machine, measured_commit, page_templates
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from steps.clients.kube.metadata import Meta
-from steps.clients.kube.workflows import NOT_COMPLETED
 from steps.clients.mysql.connection import query
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from tests.help import PROJECT
+from tests.help.e2e import prerequisites
 from tests.help.e2e.kubernetes_platform import KubernetesPlatform, own_namespace
 from tests.help.e2e.options import Options
-from tests.help.scenarios.cluster_health import pending_work, topology
+from tests.help.scenarios.cluster_health import join_guards, pending_work, topology
 from tests.help.scenarios.platform_run import TIPHYS
 from tests.help.scenarios.shop_writers import connect
 from tests.help.waiting import eventually
 from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS
+from tiphys.doctor.check_controllers import find_controllers
+from tiphys.install import upstream
 from tiphys.install.images import STEP
 
 FOUR_ROWS = (
@@ -41,6 +46,26 @@ FOUR_ROWS = (
     "INSERT INTO shop.orders VALUES (1, 1, 10), (2, 2, 20)",
     "COMMIT",
 )
+
+BY_HAND = {
+    "restart three servers": "restart three servers with kubectl",
+    "replace a secondary": "replace a secondary without Tiphys",
+}
+
+
+@dataclass(frozen=True)
+class Times:
+    """The seconds of one operation in each round."""
+
+    seconds: list[int]
+
+    @property
+    def median(self) -> float:
+        return statistics.median(self.seconds)
+
+    def __str__(self) -> str:
+        spread = f" ({min(self.seconds)} to {max(self.seconds)})" if len(self.seconds) > 1 else ""
+        return f"{self.median:.0f} s{spread}"
 
 
 class Round:
@@ -103,8 +128,7 @@ class Round:
     def _set_join_guard(self, *, is_on: bool) -> None:
         kube = self.platform.kube
         kube.label("innodbclusters", self.cluster, {JOIN_GUARD: "on" if is_on else None})
-        guards = f"tiphys.dev/template=guard-joins,tiphys.dev/cluster={self.cluster},{NOT_COMPLETED}"
-        eventually(lambda: bool(kube.all("workflows", guards)) == is_on, "the join guard", RUN_SECONDS, interval=2)
+        eventually(lambda: bool(join_guards(kube, self.cluster)) == is_on, "the join guard", RUN_SECONDS, interval=2)
 
     def _pod_uids(self) -> set[str]:
         return {Meta(pod).uid for pod in self.platform.kube.servers(self.cluster)}
@@ -125,20 +149,41 @@ class Round:
         click.echo(f"{operation}: {self.seconds[operation]} s", err=True)
 
 
+def describe_stack(options: Options, version: str) -> dict[str, object]:
+    kube = prerequisites.connect(options)
+    versions = prerequisites.component_versions(kube, options) | {"MySQL": version}
+    _, controller = find_controllers(kube, upstream.WORKFLOWS).workloads[0]
+    settings = {each["name"]: each.get("value") for each in controller.get("env", [])}
+    return {
+        "commit": measured_commit(),
+        "machine": describe_machine(),
+        "versions": [f"{name} {number.removeprefix('v')}" for name, number in versions.items()],
+        "requeue_time": settings.get("DEFAULT_REQUEUE_TIME", "10s"),
+    }
+
+
+def write_section(stack: dict[str, object], results: list[dict[str, int]]) -> None:
+    times = {name: Times([each[name] for each in results]) for name in results[0]}
+    template = page_templates().get_template("real_stack.md.j2")
+    section = template.render(stack, times=times, by_hand=BY_HAND, rounds=len(results))
+    PAGE.write_text(KUBERNETES_SECTION.sub(lambda _: section.strip(), PAGE.read_text()))
+
+
 @click.command()
 @click.argument("kubeconfig", type=click.Path(exists=True, dir_okay=False))
 @click.option("--step-image", default=STEP, show_default=True, help="Repository of the step image.")
 @click.option("--version", default="9.7.4", show_default=True, help="Version of MySQL.")
 @click.option("--rounds", default=3, show_default=True)
 def main(kubeconfig: str, step_image: str, version: str, rounds: int) -> None:
-    results = []
-    with own_namespace(Options(kubeconfig, step_image, may_drain=False, has_events=False)) as platform:
+    options = Options(kubeconfig, step_image, may_drain=False, has_events=False)
+    stack, results = describe_stack(options, version), []
+    with own_namespace(options) as platform:
         platform.install()
         platform.kubectl("apply", f"--filename={PROJECT / 'examples/copies/masks.yaml'}")
         for number in range(rounds):
             results.append(Round(platform, f"timed-{number}").run(version))
             click.echo(json.dumps(results[-1]))
-    click.echo(json.dumps({name: statistics.median(each[name] for each in results) for name in results[0]}))
+            write_section(stack, results)
 
 
 if __name__ == "__main__":

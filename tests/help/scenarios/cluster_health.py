@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from steps.clients.kube.pods import is_ready, name_of, why_not_ready
+from steps.clients.kube.workflows import NOT_COMPLETED
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.locks import cluster_lock
 from steps.cluster.model.credentials import root_credentials
@@ -96,3 +97,8 @@ def ledgers(platform: Platform, cluster: str) -> list[Any]:
 
 def lock_of(platform: Platform, cluster: str) -> cluster_lock.ClusterLock | None:
     return cluster_lock.read(platform.kube.cluster(cluster))
+
+
+def join_guards(kube, cluster):
+    """Return the runs of `guard-joins` that have not ended."""
+    return kube.all("workflows", f"tiphys.dev/template=guard-joins,tiphys.dev/cluster={cluster},{NOT_COMPLETED}")

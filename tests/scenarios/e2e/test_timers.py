@@ -11,7 +11,7 @@ from steps.clients.kube.pods import has_condition, is_terminating, name_of
 from steps.clients.kube.workflows import NOT_COMPLETED
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.state.operator.handler_record import HandlerRecord
-from tests.help.scenarios.cluster_health import topology
+from tests.help.scenarios.cluster_health import join_guards, topology
 from tests.help.scenarios.local_platform import local_platform
 from tests.help.scenarios.platform_run import REAL_TIMERS, wait_for
 from tests.scenarios.conformance import busy_cases
@@ -99,8 +99,7 @@ def test_no_server_waits_for_a_timer(runs, options):
     assert count(platform, subject.deployment.name, "operator-woken")
 
     subject.kube.label("innodbclusters", subject.name, {JOIN_GUARD: None})  # Its run would compete for the shortcuts.
-    guards = f"tiphys.dev/template=guard-joins,tiphys.dev/cluster={subject.name},{NOT_COMPLETED}"
-    wait_for(lambda: not subject.kube.all("workflows", guards), "the join guard to end")
+    wait_for(lambda: not join_guards(subject.kube, subject.name), "the join guard to end")
     disturbances = [leave_alone, kill_step, *([stop_operator] if options.may_stop_operator else [])]
     for disturb in itertools.islice(itertools.cycle(disturbances), RESTARTS):
         restart = restart_all(runs, disturb)
@@ -110,7 +109,7 @@ def test_no_server_waits_for_a_timer(runs, options):
 
     subject.kube.label("innodbclusters", subject.name, {JOIN_GUARD: "on"})
     platform.run_schedule("schedule-binlogs")
-    [guard] = map(Meta, wait_for(lambda: subject.kube.all("workflows", guards), "the join guard"))
+    [guard] = map(Meta, wait_for(lambda: join_guards(subject.kube, subject.name), "the join guard"))
     wait_for(lambda: count(platform, guard.name, "join-guard-started"), "the join guard to start")
     delete_secondary(runs)
     assert count(platform, guard.name, "server-stopped-early") == 1

@@ -9,6 +9,7 @@ from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.operations.restarts.soundness import unsound_members
 from steps.cluster.state.join_guard import LAST_CERTIFIED_SQL, read_guard_event
 from steps.cluster.state.topology import VIEW_SQL, read_topology
+from tests.help.scenarios.cluster_health import join_guards
 from tests.help.scenarios.platform_run import wait_for
 from tests.help.waiting import eventually
 
@@ -21,8 +22,7 @@ def test_label_protects_the_operators_rejoin_until_it_is_removed(platform, demo)
     root, topology = root_credentials(kube, kube.cluster(demo)), read_topology(ClusterHandle(kube, demo))
     kube.label("innodbclusters", demo, {JOIN_GUARD: "on"})
     try:
-        live = f"tiphys.dev/template=guard-joins,tiphys.dev/cluster={demo},workflows.argoproj.io/completed!=true"
-        runs = wait_for(lambda: kube.all("workflows", live), "the guard's run", 480)
+        runs = wait_for(lambda: join_guards(kube, demo), "the guard's run", 480)
         run = runs[0]["metadata"]["name"]
         wait_for(lambda: "join-guard-started" in platform.tiphys("logs", run).stdout, "the guard")
         with session(topology.primary.address, 3306, root) as primary:
