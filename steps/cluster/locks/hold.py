@@ -32,6 +32,10 @@ class HeldLock:
     resumed: bool
     kept: bool = False
 
+    @property
+    def ends_with_workflow(self) -> bool:
+        return not self.lock.expires
+
     def keep(self) -> None:
         """Leave the cluster locked after the block, for example so that the exit handler can finish a rollback."""
         self.kept = True

@@ -201,7 +201,13 @@ class Runner[Outputs, Found]:
             change.handle, change.workflow, self._declaration.name, state=state, expires_after=plan.seconds
         ) as held:
             change.held = held
-            yield
+            try:
+                yield
+            except StepError:
+                # An eviction stops the step too, and its retry resumes from the lock. Else the exit handler frees it.
+                if change.stop_reason() and held.ends_with_workflow:
+                    held.keep()
+                raise
             held.keep()
         store_record(change, {} if self._declaration.rollback else held.lock.previous_state)
         try:

@@ -16,11 +16,12 @@ from steps.cluster.model.policy import approved_plan, protection
 from steps.cluster.model.policy.expiry import set_expiry
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.declare import MUTEXES, option_field, parameter, step
-from steps.core.errors import StepError, Temporary
+from steps.core.errors import StepError, Temporary, VerdictAborted
 from steps.core.outputs import PLAN, UNCHANGED
 from steps.core.polling import use_clock
 from steps.core.runbook import BACKUP, REPAIR, Declaration
 from steps.core.step_result import RUNBOOK
+from steps.orchestration.frame import definition
 from steps.orchestration.frame.change import Change
 from steps.orchestration.frame.plan import Plan
 from tests.help.backups.scratch import workflow
@@ -174,6 +175,18 @@ def test_refused_retry_does_not_say_that_nothing_was_changed(run, monkeypatch):
     monkeypatch.setattr(Paint, "plan", lambda _: Plan(refusals=["the paint is wet"]))
     error = run().stderr
     assert "began the change at" in error and "the paint is wet" in error and "nothing was changed" not in error
+
+
+def test_retry_of_an_evicted_step_resumes_a_change_that_has_no_rollback(kube, run, built_in, monkeypatch):
+    built_in("rolling-restart", cluster_lock=True)
+    with monkeypatch.context() as eviction:
+        eviction.setattr(Paint, "polls_stop_reason", True)
+        eviction.setattr(definition, "stop_on_sigterm", lambda: lambda: "SIGTERM" if color_of(kube) == "blue" else "")
+        eviction.setitem(FAILURES, "apply", VerdictAborted("Stopped."))
+        assert run().exit_code == VerdictAborted.exit_code
+    assert holders(kube) == [RUN]
+    assert "was interrupted" in run().outputs["summary"]
+    assert holders(kube) == []
 
 
 def test_sigterm_is_not_caught_for_a_change_that_does_not_poll_for_it(run, monkeypatch):
