@@ -6,13 +6,15 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any
 
+from steps.clients.kube.pods import is_terminating
 from steps.cluster.locks import cluster_lock, past_runs
 from steps.cluster.locks.hold import acquire_lock
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.operations.switching.pending import wait_for_group_action
 from steps.cluster.state.lost_quorum import make_way_for_repair
-from steps.core.errors import StepError
+from steps.core.errors import StepError, Temporary
 from steps.core.log import log
+from steps.core.own_pod import own_pod
 from steps.core.runbook import declarations
 from steps.core.step_result import RUNBOOK
 from steps.orchestration.frame.definition import ChangeDefinition
@@ -76,6 +78,16 @@ def _restore_record(change: _Change) -> str:
         acquire_lock(change.handle, lock)
     verb = "began" if change.records_start else "completed"
     return f"An earlier attempt of this run {verb} the change at {record.at}."
+
+
+def retry_if_evicted(change: _Change, error: StepError) -> None:
+    """Raise Temporary if the step was stopped because its pod is being deleted. A stopped run keeps its pods."""
+    own = own_pod()
+    if own is None or own.namespace != change.kube.namespace:
+        return
+    pod = change.kube.find("pods", own.name)
+    if pod is None or is_terminating(pod):
+        raise Temporary("The step's pod was evicted or deleted. The next attempt resumes the change.") from error
 
 
 def store_record(change: _Change, state: dict[str, Any]) -> None:

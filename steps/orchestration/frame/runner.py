@@ -34,7 +34,7 @@ from steps.core.errors import Refused, StepError, Temporary
 from steps.core.outputs import PLAN, OutputsWithRisk, reporting_unchanged, write_output
 from steps.core.termination import refuse_if_stopped
 from steps.core.text import DRY_RUN, format_duration, wrapped
-from steps.orchestration.frame.attempts import resume, store_record
+from steps.orchestration.frame.attempts import resume, retry_if_evicted, store_record
 from steps.orchestration.frame.definition import FAILURE, ChangeDefinition
 from steps.orchestration.frame.plan import Decision, Plan
 from steps.orchestration.frame.review import reviewed_plan
@@ -203,10 +203,10 @@ class Runner[Outputs, Found]:
             change.held = held
             try:
                 yield
-            except StepError:
-                # An eviction stops the step too, and its retry resumes from the lock. Else the exit handler frees it.
+            except StepError as error:
                 if change.stop_reason() and held.ends_with_workflow:
-                    held.keep()
+                    held.keep()  # Either a retry resumes from it, or the exit handler releases it.
+                    retry_if_evicted(change, error)
                 raise
             held.keep()
         store_record(change, {} if self._declaration.rollback else held.lock.previous_state)

@@ -54,13 +54,20 @@ def leave_alone(subject):
     """Let the restart run without a disturbance."""
 
 
-def kill_step(subject):
+def evict_step(subject, *options):
     """Delete the step's pod while the first server stops."""
     kube = subject.kube
     wait_for(lambda: any(map(is_terminating, kube.servers(subject.name))), "a deleted server", RUN_SECONDS)
     [run] = kube.all("workflows", f"tiphys.dev/template=rolling-restart,{NOT_COMPLETED}")
     [step] = kube.all("pods", f"workflows.argoproj.io/workflow={name_of(run)}", "status.phase=Running")
-    subject.platform.kubectl("delete", "pod", name_of(step), "--now")
+    subject.platform.kubectl("delete", "pod", name_of(step), *options)
+
+
+def kill_step(subject):
+    evict_step(subject, "--now")
+
+
+INTERRUPTIONS = (evict_step, kill_step)
 
 
 def stop_operator(subject):
@@ -78,7 +85,7 @@ def restart_all(runs, disturb):
     subject = runs.subject
     with runs.beside_application(busy_cases.all_members(subject)), ThreadPoolExecutor() as pool:
         disturbance = pool.submit(disturb, subject)
-        done = runs.run("rolling-restart", is_interrupted=disturb is kill_step)
+        done = runs.run("rolling-restart", is_interrupted=disturb in INTERRUPTIONS)
         disturbance.result(timeout=0)
     assert not any(subject.everywhere(CRASH_RECOVERY))
     return done.name
@@ -100,11 +107,11 @@ def test_no_server_waits_for_a_timer(runs, options):
 
     subject.kube.label("innodbclusters", subject.name, {JOIN_GUARD: None})  # Its run would compete for the shortcuts.
     wait_for(lambda: not join_guards(subject.kube, subject.name), "the join guard to end")
-    disturbances = [leave_alone, kill_step, *([stop_operator] if options.may_stop_operator else [])]
+    disturbances = [leave_alone, *INTERRUPTIONS, *([stop_operator] if options.may_stop_operator else [])]
     for disturb in itertools.islice(itertools.cycle(disturbances), RESTARTS):
         restart = restart_all(runs, disturb)
         # A killed step takes its log with it, and the first server's hook may end before the retry starts.
-        assert count(platform, restart, "server-stopped-early") in ((2, 3) if disturb is kill_step else (3,))
+        assert count(platform, restart, "server-stopped-early") in ((2, 3) if disturb in INTERRUPTIONS else (3,))
         assert count(platform, restart, "operator-woken")
 
     subject.kube.label("innodbclusters", subject.name, {JOIN_GUARD: "on"})

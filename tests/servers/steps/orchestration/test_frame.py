@@ -18,10 +18,11 @@ from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.declare import MUTEXES, option_field, parameter, step
 from steps.core.errors import StepError, Temporary, VerdictAborted
 from steps.core.outputs import PLAN, UNCHANGED
+from steps.core.own_pod import OwnPod
 from steps.core.polling import use_clock
 from steps.core.runbook import BACKUP, REPAIR, Declaration
 from steps.core.step_result import RUNBOOK
-from steps.orchestration.frame import definition
+from steps.orchestration.frame import attempts, definition
 from steps.orchestration.frame.change import Change
 from steps.orchestration.frame.plan import Plan
 from tests.help.backups.scratch import workflow
@@ -177,13 +178,18 @@ def test_refused_retry_does_not_say_that_nothing_was_changed(run, monkeypatch):
     assert "began the change at" in error and "the paint is wet" in error and "nothing was changed" not in error
 
 
-def test_retry_of_an_evicted_step_resumes_a_change_that_has_no_rollback(kube, run, built_in, monkeypatch):
+@pytest.mark.parametrize(("is_evicted", "ending"), [(True, Temporary), (False, VerdictAborted)])
+def test_stopped_step_keeps_its_lock_and_is_retried_if_evicted(kube, run, built_in, monkeypatch, is_evicted, ending):
     built_in("rolling-restart", cluster_lock=True)
-    with monkeypatch.context() as eviction:
-        eviction.setattr(Paint, "polls_stop_reason", True)
-        eviction.setattr(definition, "stop_on_sigterm", lambda: lambda: "SIGTERM" if color_of(kube) == "blue" else "")
-        eviction.setitem(FAILURES, "apply", VerdictAborted("Stopped."))
-        assert run().exit_code == VerdictAborted.exit_code
+    uid = create_pod(kube, pod_on("node-0", "step", running_status()))["metadata"]["uid"]
+    if is_evicted:
+        kube.delete("pods", "step", grace_seconds=600)
+    with monkeypatch.context() as stop:
+        stop.setattr(Paint, "polls_stop_reason", True)
+        stop.setattr(definition, "stop_on_sigterm", lambda: lambda: "SIGTERM" if color_of(kube) == "blue" else "")
+        stop.setattr(attempts, "own_pod", lambda: OwnPod(namespace=kube.namespace, name="step", uid=uid))
+        stop.setitem(FAILURES, "apply", VerdictAborted("Stopped."))
+        assert run().exit_code == ending.exit_code
     assert holders(kube) == [RUN]
     assert "was interrupted" in run().outputs["summary"]
     assert holders(kube) == []
