@@ -19,7 +19,7 @@ from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import StepError
 from steps.runbooks.backup.job import BackupJob, back_up
-from tests.help.backups.server import STANDALONE, alone
+from tests.help.backups.server import STANDALONE, alone, wait_for_a_free_name
 from tests.help.backups.server import standalone_server as standalone_server  # Imported as a pytest fixture.
 from tests.help.mysql.features import if_feature
 from tests.help.mysql.group import ROOT, Server
@@ -277,6 +277,7 @@ def test_enum_value_that_the_server_cannot_show_fails_the_backup(connection: Any
     query(connection, "DROP TABLE labels.t")
     query(connection, "CREATE TABLE labels.t (id INT PRIMARY KEY, e ENUM('why?', '😀'))")
     query(connection, "INSERT INTO labels.t VALUES (1, '😀')")
+    wait_for_a_free_name()
     with pytest.raises(StepError, match=r"Column `e` of labels.t has an ENUM or SET value .* exclude=labels.t"):
         round_trip(connection, bucket, chunk=64_000_000, parallel=1)
     assert not [key for key in bucket.keys("backups/") if key.endswith("tiphys.json")]
