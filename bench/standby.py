@@ -3,16 +3,11 @@
 Usage: ``python bench/standby.py [--rows 700000] [--files-mb 0] [--seconds 60] [--backlog 50000]``. Prints one JSON
 line. It starts its own local platform. Each cluster has one server, and the native replica is the primary of such a
 cluster too.
-
-With ``--catch-up [--rate 0] [--behind 60]``, it measures only how a standby catches up while the load continues. The
-standby starts `--behind` seconds late, and has `--seconds` to catch up. The two servers share the machine, so an
-unlimited load takes CPU time from the standby.
 """
 
 import json
 import statistics
 import sys
-import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -36,15 +31,6 @@ PATIENCE = 3600
 TABLE = f"{SCHEMA}.beats"
 CREATE_TABLE = f"CREATE TABLE {TABLE} (id INT AUTO_INCREMENT PRIMARY KEY, at DOUBLE, filler TEXT)"
 LAST_ID = f"SELECT MAX(id) FROM {TABLE}"
-BUSY_CLIENTS = 16
-BURST_TRANSACTIONS = 25
-BURST = (
-    f"CREATE PROCEDURE {SCHEMA}.burst(n INT) WHILE n > 0 DO"
-    f" INSERT INTO {TABLE} VALUES (NULL, UNIX_TIMESTAMP(NOW(6)), REPEAT('x', 200)); SET n = n - 1; END WHILE"
-)
-CAUGHT_UP_SECONDS = 10
-"""Age of the newest row at which a standby has caught up. The archive's own lag is included."""
-SAMPLE_SECONDS = 2
 
 
 def add_files(site: Site, megabytes: int) -> None:
@@ -117,88 +103,6 @@ def backlog(sites: TwoSites, native: Site, shop: Shop, transactions: int) -> dic
     return {"standby": ours, "native": theirs, "ratio": round(ours / theirs, 2)}
 
 
-def write_until(site: Site, stopped: threading.Event, rate: float) -> None:
-    """Commit from a stored procedure, which reaches a higher rate than `write`."""
-
-    def client(number: int) -> None:
-        interval = BUSY_CLIENTS * BURST_TRANSACTIONS / rate
-        with connect(site.platform, site.name) as connection:
-            due = time.monotonic() + interval * number / BUSY_CLIENTS
-            while not stopped.wait(max(0, due - time.monotonic())):
-                query(connection, f"CALL {SCHEMA}.burst({BURST_TRANSACTIONS})")
-                due += interval
-
-    map_in_threads(client, range(BUSY_CLIENTS))
-
-
-def watch_backlog(source: Site, standby: Site, seconds: int) -> list[dict[str, float]]:
-    """Sample both servers until the standby has caught up, or for `seconds`."""
-    newest_row = f"SELECT id, at FROM {TABLE} ORDER BY id DESC LIMIT 1"
-    samples = []
-    with connect(source.platform, source.name) as theirs, connect(standby.platform, standby.name) as ours:
-        started = time.monotonic()
-        while True:
-            [(applied, written_at)] = query(ours, newest_row)
-            [(committed, _)] = query(theirs, newest_row)
-            elapsed = time.monotonic() - started
-            age = time.time() - written_at
-            samples.append({"second": elapsed, "committed": committed, "applied": applied, "age": age})
-            has_caught_up = age <= CAUGHT_UP_SECONDS and len(samples) > 1
-            if has_caught_up or elapsed > seconds:
-                return samples
-            time.sleep(SAMPLE_SECONDS)
-
-
-def catch_up(source: Site, standby: Site, behind: int, seconds: int, rate: float) -> dict[str, object]:
-    write(source, CLIENTS)  # The samples need a newest row.
-    standby.wait_for(source)
-    standby.follow(source, delay="1h")
-    first = standby.sql(LAST_ID)
-    stopped = threading.Event()
-    writing = start_daemon(lambda: write_until(source, stopped, rate))
-    try:
-        time.sleep(behind)
-        starting = start_daemon(lambda: standby.follow(source, delay="0"))
-        wait_for(lambda: standby.sql(LAST_ID) != first, "the first row")
-        samples = watch_backlog(source, standby, seconds)
-    finally:
-        stopped.set()
-    writing.result()
-    starting.result()
-    checksum = f"CHECKSUM TABLE {TABLE}"
-    wait_for(lambda: standby.sql(LAST_ID) == source.sql(LAST_ID), "the last row", PATIENCE)
-    standby.wait_for(source)
-    assert standby.sql(checksum) == source.sql(checksum)
-    start, end = samples[0], samples[-1]
-    elapsed = end["second"] - start["second"]
-    return {
-        "caught_up": end["age"] <= CAUGHT_UP_SECONDS,
-        "seconds": round(elapsed, 1),
-        "source_per_second": round((end["committed"] - start["committed"]) / elapsed),
-        "standby_per_second": round((end["applied"] - start["applied"]) / elapsed),
-        "backlog": [
-            {
-                "second": round(each["second"]),
-                "transactions": each["committed"] - each["applied"],
-                "age": round(each["age"], 1),
-            }
-            for each in samples
-        ],
-    }
-
-
-def catch_up_alone(behind: int, seconds: int, rate: float) -> dict[str, object]:
-    with local_platform() as platform:
-        source, standby = (Site(platform, name, mycnf="") for name in ("source", "standby"))
-        source.succeeds("deploy-cluster", servers=1, routers=1, join_guard="off")
-        shop = Shop(platform, source.name)
-        source.sql(f"CREATE SCHEMA {SCHEMA}", CREATE_TABLE, BURST)
-        source.succeeds("backup")
-        shop.archive("on")
-        standby.follow(source, servers=1, routers=1)
-        return catch_up(source, standby, behind, seconds, rate)
-
-
 def follower_mebibytes(site: Site) -> int:
     [pod] = site.step_pods(*site.runs("follow-archive"))
     pid = main_process(site.platform.home, site.platform.kube.get("pods", pod)["metadata"]["uid"], "main")
@@ -208,18 +112,9 @@ def follower_mebibytes(site: Site) -> int:
 @click.command()
 @click.option("--rows", default=700_000, help="Rows of sample data.")
 @click.option("--files-mb", default=0, help="Megabytes of large rows in addition.")
-@click.option("--seconds", default=60, help="Duration of the steady load, or the time limit for catching up.")
+@click.option("--seconds", default=60, help="Duration of the steady load.")
 @click.option("--backlog", "transactions", default=50_000, help="Transactions in the backlog.")
-@click.option("--catch-up", "only_catch_up", is_flag=True, help="Measure only catching up under load.")
-@click.option("--behind", default=60, help="With --catch-up, seconds of load before the standby starts.")
-@click.option("--rate", default=0, help="With --catch-up, commits per second, or 0 for no limit.")
-def main(
-    rows: int, files_mb: int, seconds: int, transactions: int, only_catch_up: bool, behind: int, rate: int
-) -> None:
-    if only_catch_up:
-        measured = catch_up_alone(behind, seconds, rate or float("inf"))
-        print(json.dumps({"bench": "standby-catch-up", "rate_limit": rate, **measured}))
-        return
+def main(rows: int, files_mb: int, seconds: int, transactions: int) -> None:
     with local_platform() as platform:
         source, standby, native = (Site(platform, name, mycnf="") for name in ("source", "standby", "native"))
         source.succeeds("deploy-cluster", servers=1, routers=1, join_guard="off")
