@@ -14,8 +14,9 @@ from steps.core.threads import map_in_threads
 
 _REFUSED_WRITERS = """
 SELECT user FROM performance_schema.events_errors_summary_by_user_by_error
-WHERE error_name = 'ER_OPTION_PREVENTS_STATEMENT' AND user IS NOT NULL AND last_seen >= FROM_UNIXTIME(%s)
+WHERE error_name = 'ER_OPTION_PREVENTS_STATEMENT' AND user <> 'event_scheduler' AND last_seen >= FROM_UNIXTIME(%s)
 """
+"""The event scheduler is no client. It gets that error when it records the start of any event, and then stops."""
 
 
 @dataclass(frozen=True)

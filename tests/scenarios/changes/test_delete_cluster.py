@@ -136,6 +136,15 @@ def test_application_that_connects_only_to_write_stops_the_deletion(platform, de
     assert refused.phase == "Failed" and is_accepted(cluster, 3)
 
 
+@pytest.mark.slow
+def test_scheduled_event_is_not_an_application(platform, deploy):
+    """The join guard installs such an event on every cluster of several servers."""
+    cluster = deploy()
+    sql(cluster, "CREATE EVENT sales.tick ON SCHEDULE EVERY 1 SECOND DO DO 1")
+    done = platform.ended(start_deletion(cluster))
+    assert done.phase == "Succeeded" and not claims(cluster), platform.logs(done)
+
+
 @pytest.mark.variation
 def test_restarted_server_stops_the_deletion(platform, deploy):
     cluster = deploy()
