@@ -13,7 +13,7 @@ from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.names import POD_FINALIZERS
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER, is_running
-from steps.cluster.state.topology import query_view
+from steps.cluster.state.topology import View, query_view
 from steps.core.documents import lookup
 from steps.core.log import log
 
@@ -41,16 +41,13 @@ def _has_operator_hook(pod: Object) -> bool:
 
 
 def shut_down(cluster: ClusterHandle, pod: Object) -> bool:
-    """Shut down a released server cleanly, unless it is still in a group. Return whether that was done.
-
-    The operator also releases a pod whose member it has failed to remove, and never removes a cluster's only member.
-    """
+    """Shut down a released server cleanly, unless a group still depends on it. Return whether that was done."""
     name = name_of(pod)
     address = address_of(pod)
     with session(
         address, SERVER_PORT, cluster.credentials, what=name, timeout=TIMEOUT_SECONDS, read_timeout=TIMEOUT_SECONDS
     ) as connection:
-        if query_view(connection).group:
+        if _is_needed(cluster, query_view(connection)):
             return False
         # Another pod can get the address. If this one still runs now, the session is with its server.
         if Meta(pod).uid not in {Meta(each).uid for each in released_servers(cluster.servers())}:
@@ -58,3 +55,15 @@ def shut_down(cluster: ClusterHandle, pod: Object) -> bool:
         query(connection, "SHUTDOWN")
     log("server-stopped-early", cluster=cluster.name, pod=name)
     return True
+
+
+def _is_needed(cluster: ClusterHandle, view: View) -> bool:
+    """Return whether a released server is still in a group, and is not the last member of a deleted cluster.
+
+    The operator also releases a pod whose member it has failed to remove, and never removes a cluster's only member.
+    It cannot dissolve a group that is read-only, as after the last backup of a deletion.
+    """
+    if len(view.group) != 1:
+        return bool(view.group)
+    resource = cluster.find()
+    return resource is not None and not resource.is_being_deleted

@@ -16,6 +16,8 @@ from tests.help.local.apiserver import object_of
 from tests.help.server_fixtures import own_kube as own_kube  # Imported as the pytest fixture `kube`.
 from tests.help.waiting import eventually
 
+ONLINE = "SELECT 1 FROM performance_schema.replication_group_members WHERE member_state = 'ONLINE'"
+
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 
@@ -63,6 +65,25 @@ def test_server_is_shut_down_only_when_it_is_released_and_out_of_the_group(kube,
     shortcuts.take()
     eventually(lambda: "Shutdown complete" in leaving.errors())
     assert sql(primary, "SELECT @@super_read_only") == [(0,)]
+
+
+def test_member_of_a_deleted_cluster_is_shut_down_only_if_no_other_could_be_elected(kube, servers):
+    cluster, (primary, secondary) = ClusterHandle(kube, "demo"), servers
+    replace_pod(kube, server_pod("demo-0", address=primary.address))
+    kube.delete("pods", "demo-0", grace_seconds=600)
+    pod = kube.get("pods", "demo-0")
+    with guarding_joins(cluster):
+        sql(secondary, "STOP GROUP_REPLICATION")
+        assert not shut_down(cluster, pod), "the only server of a cluster keeps serving"
+        sql(secondary, "START GROUP_REPLICATION")
+    eventually(lambda: len(sql(primary, ONLINE)) == 2)
+
+    kube.patch_cluster("demo", {"metadata": {"finalizers": [KOPF_FINALIZER]}})
+    kube.delete("innodbclusters", "demo")
+    assert not shut_down(cluster, pod), "the secondary would accept writes"
+    sql(secondary, "STOP GROUP_REPLICATION")
+    eventually(lambda: shut_down(cluster, pod))
+    eventually(lambda: "Shutdown complete" in primary.errors())
 
 
 def test_operator_is_woken_only_for_a_server_that_it_can_add_without_a_loss(kube, servers):
