@@ -3,6 +3,7 @@
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.model.operator import names
 from steps.cluster.operations.group_mode.plan import GroupInventory, Server
+from steps.cluster.state.keyless_tables import read_keyless_tables
 from steps.cluster.state.topology import Topology
 from steps.core.errors import StepError
 
@@ -28,13 +29,6 @@ STAGES_SQL = (
     " WHERE event_name LIKE 'stage/group_rpl/%' AND (event_name LIKE '%Primary Election%'"
     " OR event_name LIKE '%Primary Switch%' OR event_name LIKE '%Multi-primary Switch%'"
     " OR event_name LIKE '%Single-primary Switch%' OR event_name LIKE '%Communication Protocol%')"
-)
-KEYLESS_SQL = (
-    "SELECT CONCAT(t.table_schema, '.', t.table_name) FROM information_schema.tables t"
-    f" WHERE t.table_type = 'BASE TABLE' AND t.engine = 'InnoDB' AND t.table_schema NOT IN {SYSTEM_SCHEMAS}"
-    " AND NOT EXISTS (SELECT 1 FROM information_schema.statistics s WHERE s.table_schema = t.table_schema"
-    " AND s.table_name = t.table_name AND s.non_unique = 0 GROUP BY s.index_name HAVING SUM(s.nullable = 'YES') = 0)"
-    " ORDER BY 1 LIMIT 1000"
 )
 ENGINES_SQL = (
     "SELECT CONCAT(table_schema, '.', table_name, ' (', engine, ')') FROM information_schema.tables"
@@ -65,7 +59,7 @@ def inspect_group(topology: Topology, credentials: Credentials) -> GroupInventor
                 servers[pod] = server_of(connection)
                 if tables is None:
                     tables = (
-                        _column(connection, KEYLESS_SQL),
+                        read_keyless_tables(connection),
                         _column(connection, ENGINES_SQL),
                         _column(connection, CASCADES_SQL),
                     )

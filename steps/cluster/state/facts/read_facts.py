@@ -15,22 +15,13 @@ from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.facts.outage import is_stuck_alone, read_outage
 from steps.cluster.state.facts.values import Facts, OpenRestore, Queues, Route, several_primaries
 from steps.cluster.state.join_guard import LAST_CERTIFIED_SQL
+from steps.cluster.state.keyless_tables import read_keyless_tables
 from steps.cluster.state.topology import QUEUES_SQL, Topology, executed_gtids, server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.errors import StepError
 from steps.core.polling import poll
 lazy from steps.cluster.state.restores.scope import read_existing_objects
 lazy from steps.cluster.state.restores.state import ENDED_PHASES, LOCK, read_restores, was_dropped
-
-KEYLESS_SQL = (
-    "SELECT CONCAT(t.table_schema, '.', t.table_name) FROM information_schema.tables t"
-    " WHERE t.table_type = 'BASE TABLE'"
-    " AND t.table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
-    " AND NOT EXISTS (SELECT 1 FROM information_schema.table_constraints c"
-    " WHERE c.table_schema = t.table_schema AND c.table_name = t.table_name AND c.constraint_type = 'PRIMARY KEY')"
-    " ORDER BY 1 LIMIT 1000"
-)
-
 
 ERRANT_SECONDS = 15.0
 """A transaction on a secondary is considered errant if the primary still lacks it after this many seconds."""
@@ -139,7 +130,7 @@ def _read_from_primary(
             pods = {member.id: member.pod for member in topology.members}
             rows = query(connection, QUEUES_SQL)
             queues = {pods.get(str(row[0]), str(row[0])): Queues(int(row[1] or 0), int(row[2] or 0)) for row in rows}
-            return queues, [str(row[0]) for row in query(connection, KEYLESS_SQL)]
+            return queues, read_keyless_tables(connection)
     except StepError:
         return {}, None
 

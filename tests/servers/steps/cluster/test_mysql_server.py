@@ -11,8 +11,9 @@ from steps.clients.mysql.connection import query, session
 from steps.cluster.health.finding import health
 from steps.cluster.operations.write_check import prove_write
 from steps.cluster.state.facts import read_facts
-from steps.cluster.state.facts.read_facts import KEYLESS_SQL, read_route
+from steps.cluster.state.facts.read_facts import read_route
 from steps.cluster.state.facts.values import Facts
+from steps.cluster.state.keyless_tables import read_keyless_tables
 from steps.cluster.state.topology import QUEUES_SQL, Topology, executed_gtids, majority_topology, read_views
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import Progress
@@ -169,12 +170,24 @@ def test_changed_row_count_is_an_error(topology: Topology, connection: Any) -> N
 
 def test_health_check_finds_tables_without_a_primary_key(topology: Topology, connection: Any) -> None:
     query(connection, "CREATE SCHEMA IF NOT EXISTS bare")
-    query(connection, "CREATE TABLE bare.log (line TEXT)")
-    keyless = [row[0] for row in query(connection, KEYLESS_SQL)]
-    assert keyless == ["bare.log"]
+    columns = {
+        "log": "line TEXT",
+        "nullable": "line VARCHAR(9) UNIQUE",
+        "prefix": "line VARCHAR(9) NOT NULL, UNIQUE (line(3))",
+        "whole": "line VARCHAR(9) NOT NULL UNIQUE",
+    }
+    refused = []
+    for name, definition in columns.items():
+        query(connection, f"CREATE TABLE bare.{name} ({definition})")
+        try:
+            query(connection, f"INSERT INTO bare.{name} VALUES ('text')")
+        except mysql.connector.Error:
+            refused.append(f"bare.{name}")
+    keyless = read_keyless_tables(connection)
+    assert keyless == refused and "bare.log" in keyless and "bare.whole" not in keyless
     assert len(query(connection, QUEUES_SQL)) == 1
     query(connection, "DROP SCHEMA bare")
-    assert query(connection, KEYLESS_SQL) == []
+    assert read_keyless_tables(connection) == []
     route = read_route(ADDRESS, 3306, ROOT, 2)
     assert topology.primary is not None and route.server == topology.primary.id
     facts = Facts("demo", "ONLINE", 1, topology, 0, 0, keyless=keyless)
