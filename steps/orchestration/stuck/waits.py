@@ -41,8 +41,9 @@ def why_waiting(run: Object, runs: Sequence[Object], lost: Sequence[LostStep]) -
     nodes = {step.run: step.node for step in lost}
     if name_of(run) in nodes and not is_over(run):
         return f"has a step on the lost node {nodes[name_of(run)]}"
+    others = [each for each in runs if name_of(each) != name_of(run)]  # `runs` may be newer, and show it as the holder.
     for key in sorted(awaited_locks(run)):
-        holders = [other for other in runs if key in held_locks(other)]
+        holders = [other for other in others if key in held_locks(other)]
         described = [_describe(holder, run, nodes.get(name_of(holder), "")) for holder in holders]
         if described:
             return f"waits for the lock {key.rpartition('/')[2]}, held by {join_names(described)}"

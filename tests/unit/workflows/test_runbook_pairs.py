@@ -199,6 +199,8 @@ def test_restore_waits_only_for_the_running_backup_of_its_target_and_says_how_to
     name = running.workflow["metadata"]["name"]
     assert why_waiting(restore.workflow, [running.workflow], []).endswith(f"tiphys stop {name} -n tiphys)")
     assert why_waiting(queued.workflow, [running.workflow], []).endswith(f"held by {name}")
+    started_meanwhile = {**running.workflow, "metadata": queued.workflow["metadata"]}
+    assert not why_waiting(queued.workflow, [started_meanwhile], [])
     running.finish()
     assert restore.works and not queued.works
 
