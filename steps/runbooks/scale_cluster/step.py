@@ -101,7 +101,7 @@ class ScaleClusterOutputs(OutputsWithRisk):
     plan: str = parameter("The actions, separated by semicolons. A dry run adds refusals and warnings.", is_global=True)
     git_change: str = parameter(gitops.OUTPUT_HELP, is_global=True, default="")
     summary: str = parameter(
-        "Ended sessions, long pauses and interruptions. Empty if there were none.", is_global=True, default=""
+        "Ended sessions, long pauses and interruptions. If there were none, the plan.", is_global=True, default=""
     )
 
 

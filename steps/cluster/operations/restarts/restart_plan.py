@@ -188,7 +188,7 @@ class RestartPlan:
     Attributes:
         order: Pods to restart, in order.
         primary: Pod of the primary before the restart.
-        done: Pods that have already been restarted.
+        done: Pods that have already been restarted, in the order of their restarts.
         seconds: Timeout of each restart, by pod name.
         is_stall_limit: Whether `seconds` counts only the time without progress.
     """
@@ -224,7 +224,8 @@ def plan(
     servers: Sequence[ServerInstance], topology: Topology, weights: Mapping[str, int], options: RestartOptions
 ) -> RestartPlan:
     """Plan a rolling restart from the current state of the servers."""
-    restarted = sorted(server.pod for server in servers if options.is_restarted(server))
+    by_start = sorted(servers, key=lambda server: (server.started_at(options.method), server.pod))
+    restarted = [server.pod for server in by_start if options.is_restarted(server)]
     timeouts = {server.pod: options.member_timeout(server) for server in servers if server.pod not in restarted}
     primary = topology.primary_pod
     return RestartPlan(

@@ -240,7 +240,7 @@ spec:
               default: ''
               path: /tmp/outputs/git-change
           - name: summary
-            description: Ended sessions, long pauses and interruptions. Empty if there were none.
+            description: Ended sessions, long pauses and interruptions. If there were none, the plan.
             globalName: summary
             valueFrom:
               default: ''
@@ -450,7 +450,7 @@ spec:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
           - name: summary
-            description: Ended sessions, long pauses and interruptions. Empty if there were none.
+            description: Ended sessions, long pauses and interruptions. If there were none, the plan.
             globalName: summary
             valueFrom:
               default: ''
