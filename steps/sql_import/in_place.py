@@ -133,11 +133,11 @@ def check_repeatable(
     connection: Connection, target: Target, earlier: Restore, schemas: Collection[str], found: FileContents
 ) -> None:
     """Raise Refused if the schemas of an interrupted import of the same file may be in use."""
-    unfinished = f"an import into {earlier.scope} is not finished"
+    unfinished = f"An import into {earlier.scope} is not finished"
     if added := _foreign_objects(connection, earlier, schemas, found):
-        raise Refused.because([f"{unfinished}, and someone has added {join_names(added)}. {ABANDON}"])
+        raise Refused(f"{unfinished}, and someone has added {join_names(added)}. {ABANDON}.")
     if accounts := _application_accounts(connection, target, schemas):
-        raise Refused.because([f"{unfinished}, and {join_names(accounts)} can use its tables. {ABANDON}"])
+        raise Refused(f"{unfinished}, and {join_names(accounts)} can use its tables. {ABANDON}.")
 
 
 def _foreign_objects(
@@ -221,8 +221,10 @@ def withdraw(connection: Connection, state: Restore, proof: Unused | None) -> li
     drop_loading_account(connection, state)
     schemas = sorted(marked_schemas(state, read_existing_objects(connection)))
     if proof:
-        with suppress(Refused):
+        try:
             destroy(Schemas(connection, schemas), proof)
+        except Refused as refusal:
+            log("import-tables-kept", why=str(refusal))
     aside = [name for schema in schemas if (name := _move_aside(connection, state, schema))]
     drop_import_definer(connection, state)
     enter_phase(connection, state, ROLLED_BACK)

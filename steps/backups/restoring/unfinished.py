@@ -25,8 +25,9 @@ from steps.cluster.state.restores.state import (
 )
 from steps.cluster.state.topology import Topology
 from steps.core.advice import Advice, Risk, manual
-from steps.core.errors import Refused, Temporary
+from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
+from steps.core.text import join_names
 
 CLONED_ANNOTATION = "tiphys.dev/physical-backup"
 """InnoDBCluster annotation with the name of the physical backup that the cluster was created from."""
@@ -81,7 +82,9 @@ class UnfinishedRestore:
             return Advice(reason=reason, risk=risk, runbook=runbook, parameters={"cluster": resource.name, **values})
 
         if "file" in self.parameters:
-            return [run("import-sql", "Finish the interrupted import.", self.parameters)]
+            finish = run("import-sql", "Finish the interrupted import.", self.parameters)
+            reason = "You can abandon the import and keep the data as it is, without the rows that were not loaded."
+            return [finish, run("restore", reason, {"backup": "latest", "abandon": "true"}, Risk.DATA_LOSS)]
         rest = {
             name: value for name, value in self.parameters.items() if name not in ("backup", "from-cluster", CHOSEN)
         }
@@ -151,6 +154,19 @@ def _has_partial_data(record: Restore, existing: ExistingObjects) -> bool:
         return state.is_swapped(record, existing) or any(name.startswith(prefix) for _, name in existing.tables)
     # Dropping the restored objects also ends a restore, as in `find_resumable`.
     return not was_dropped(record, existing)
+
+
+def explain_leftovers(error: StepError, connection: Connection, workflow: str) -> None:
+    """Add to the error of a run what its load has left in the live schemas, and how to continue."""
+    own = [each for each in read_restores(connection) if each.workflow == workflow]
+    if not own or own[0].phase in (*ENDED_PHASES, *REPLACE_PHASES):
+        return
+    if not (leftovers := join_names(own[0].scope.conflicts(read_existing_objects(connection)))):
+        return
+    left = f"The restore has left incomplete data in {leftovers}."
+    action = f"To restore a different backup, first drop {leftovers}. That also loses what clients have written there."
+    error.add_sequels(left, action)
+    error.advice.append(manual(action, left, Risk.DATA_LOSS))
 
 
 def refuse_unfinished_restore(

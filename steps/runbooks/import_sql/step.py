@@ -4,7 +4,7 @@ import os
 import time
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import cached_property
 
@@ -16,6 +16,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.loading.state import is_swapped
 from steps.backups.loading.write_set_history import short_history
 from steps.backups.restoring.primary import find_primary, wait_for_load
+from steps.backups.restoring.unfinished import UnfinishedRestore, read_unfinished
 from steps.clients.mysql.connection import Connection
 from steps.clients.mysql.name_pattern import NameList
 from steps.clients.s3.bucket import Bucket
@@ -26,7 +27,7 @@ from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.policy.declared import read_declarations
 from steps.cluster.model.policy.masked import require_unmasked
 from steps.cluster.state.restores.scope import read_existing_objects
-from steps.cluster.state.restores.state import ENDED_PHASES, read_restores
+from steps.cluster.state.restores.state import ENDED_PHASES, IN_PLACE, read_restores
 from steps.cluster.state.topology import Topology, read_topology
 from steps.core.advice import check_cluster, offer
 from steps.core.declare import option_field, parameter, step
@@ -128,6 +129,7 @@ class SqlImport(Change[ImportOptions, ImportOutputs, None]):
             return Plan()  # `apply` makes the same checks, so do not read a large file once more.
         with self._deleting_rejected_upload(), fail_on_sigterm():
             target = find_primary(self.handle)
+        with self._deleting_rejected_upload(target), fail_on_sigterm():
             # Existing objects are checked below, because they may be those of an interrupted attempt.
             result = import_file(self.stored, target, replace(self.request, dry_run=True, replace=True))
             with target.session() as connection:
@@ -151,7 +153,7 @@ class SqlImport(Change[ImportOptions, ImportOutputs, None]):
             yield
 
     def apply(self, found: None) -> None:
-        with self._deleting_rejected_upload():
+        with self._deleting_rejected_upload(self.target):
             self.before = self.read_topology()
             with scratch_on_demand(self.handle, self.bucket, self.workflow) as scratch:
                 self.result = import_file(self.stored, self.target, self.request, scratch)
@@ -194,13 +196,26 @@ class SqlImport(Change[ImportOptions, ImportOutputs, None]):
         return False
 
     @contextmanager
-    def _deleting_rejected_upload(self) -> Iterator[None]:
+    def _deleting_rejected_upload(self, target: Target | None = None) -> Iterator[None]:
+        """Delete the upload after a permanent error, unless its import into `target` is unfinished."""
         try:
             yield
+        except Temporary:
+            raise
         except StepError as error:
-            if self.stored.is_upload and not isinstance(error, Temporary):
+            if unfinished := target and self._find_unfinished(target):
+                *finish, abandon = unfinished.next_steps(self.resource)
+                must_abandon = unfinished.record and unfinished.record.phase == IN_PLACE
+                error.advice += [abandon] if must_abandon else [*finish, abandon]
+            elif self.stored.is_upload:
                 self.bucket.delete(self.stored.key)
             raise
+
+    def _find_unfinished(self, target: Target) -> UnfinishedRestore | None:
+        with suppress(StepError), target.session() as connection:
+            unfinished = read_unfinished(connection, self.resource)
+            return next((each for each in unfinished if each.parameters.get("file") == self.stored.key), None)
+        return None
 
 
 @step(RUNBOOK.name, "change")

@@ -6,8 +6,8 @@ too slow to make in a run that needs no approval.
 """
 
 import time
-from collections.abc import Callable
-from contextlib import closing, nullcontext, suppress
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 
@@ -18,10 +18,13 @@ from steps.backups.catalog.earlier_clusters import warn_of_earlier_clusters
 from steps.backups.catalog.foreign_dumps import BACKUP
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.listing import read_catalog
+from steps.backups.documents import InvalidDump
 from steps.backups.dump_format.manifest import NotADump
 from steps.backups.dump_format.metadata import RestorePlan
+from steps.backups.encryption import DecryptionError
 from steps.backups.like import read_manifest
 from steps.backups.loading.appliers import ApplierFailed
+from steps.backups.loading.chunk_stream import DamagedChunk
 from steps.backups.loading.grants import share_partial_revokes
 from steps.backups.loading.persisted import Settings, apply_settings, differing_settings, inherited_settings
 from steps.backups.loading.rows import Target
@@ -40,6 +43,7 @@ from steps.backups.restoring.load import RestoreOutputs, restore_from
 from steps.backups.restoring.primary import find_primary, on_primary
 from steps.backups.restoring.stored_request import ANNOTATION, CHOSEN
 from steps.backups.restoring.stranded_servers import clean_up_servers
+from steps.backups.restoring.unfinished import explain_leftovers
 from steps.clients.mysql.connection import query
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.time_limits import short_time_limits
@@ -55,6 +59,7 @@ from steps.cluster.operations.join_guard_event import update_guard_events
 from steps.cluster.operations.masked_volumes import copy_marks
 from steps.cluster.operations.new_servers import take_differences
 from steps.cluster.state.primary import primary_session
+from steps.cluster.state.topology import read_topology
 from steps.core.declare import option_field, step
 from steps.core.documents import lookup
 from steps.core.errors import BadParameters, Incomplete, Refused, StepError, Temporary
@@ -211,7 +216,8 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
 
     def abandon(self) -> RestoreResult:
         summary = abandon_restores(self.handle, self.primary(), self.backup, dry_run=False)
-        return replace(_without_data(self.backup, summary), summary=summary)
+        online = read_topology(self.handle).online
+        return replace(_without_data(self.backup, summary), summary=summary, members_online=online)
 
     def apply(self) -> RestoreResult:
         """Restore the data, and complete a new cluster."""
@@ -226,7 +232,8 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         elif self.recovery:
             outputs = self._load_and_replay(self.recovery, is_alone)
         else:
-            outputs = self._load(is_alone)
+            with self._explaining_leftovers():
+                outputs = self._load(is_alone)
         if self.create:
             try:
                 outputs = self._complete_cluster(outputs, servers)
@@ -234,6 +241,16 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
                 error.outputs = self._result(replace(outputs, verdict="incomplete"))
                 raise
         return self._finish(outputs)
+
+    @contextmanager
+    def _explaining_leftovers(self) -> Iterator[None]:
+        try:
+            yield
+        except (DamagedChunk, DecryptionError, InvalidDump) as error:
+            if not self._is_scratch:
+                with suppress(StepError), self.primary().session() as connection:
+                    explain_leftovers(error, connection, self.workflow)
+            raise
 
     @property
     def _is_scratch(self) -> bool:

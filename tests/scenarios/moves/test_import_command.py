@@ -3,15 +3,18 @@
 import base64
 import gzip
 import os
+import signal
 
 import pytest
 
+from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.locks import journal
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import read_topology
 from tests.help.backups.keys import retire_key
 from tests.help.runbooks.import_sql import DUMP_OPTIONS, SHOP, contents, run_client
+from tests.help.scenarios.run_steps import step_of
 from tests.help.tiphys.next_command import next_command
 from tests.help.waiting import eventually
 
@@ -87,5 +90,32 @@ def test_script_runs_on_a_scratch_server_that_is_always_removed(platform, tmp_pa
         kube.patch("workflows", run, {"spec": {"shutdown": "Stop"}})
         assert platform.tiphys("wait", run).returncode == 1
         assert not leftovers() and not journal.find(kube, run)
+    finally:
+        kube.delete("innodbclusters", name)
+
+
+@pytest.mark.variation
+def test_advice_leads_out_of_a_killed_import_to_which_someone_has_added_a_table(platform, tmp_path):
+    kube, name, file = platform.kube, "killed", tmp_path / "many.sql"
+    platform.succeeds("deploy-cluster", cluster=name, servers=1, routers=0, mycnf="sync_binlog=0")
+    root = root_credentials(kube, kube.cluster(name))
+    host = read_topology(ClusterHandle(kube, name, root)).primary.address
+    file.write_text("".join(f"CREATE TABLE t{number} (id INT PRIMARY KEY);\n" for number in range(300)))
+    try:
+        run = platform.tiphys("import", str(file), "-c", name, "--schema", "shop").stdout.split()[0]
+        eventually(lambda: any(platform.home.glob(f"**/datadir-{name}-0/shop/t1.ibd")), seconds=120, interval=0.02)
+        os.kill(step_of(platform, run), signal.SIGKILL)
+        with session(host, SERVER_PORT, root) as connection:
+            query(connection, "CREATE TABLE shop.mine (id INT PRIMARY KEY)")
+        retried = platform.ended(run)
+        assert "added shop.mine" in retried.outputs["summary"], platform.logs(retried)
+        assert "nothing was changed" not in retried.outputs["summary"]
+
+        finish, abandon = platform.run("backup", cluster=name).next
+        assert platform.follow(finish).next == retried.next == [abandon]
+        assert platform.follow(abandon).outputs["members-online"] == "1"
+        replacing = {**finish, "parameters": {**finish["parameters"], "replace": "true"}}
+        assert platform.follow(replacing).outputs["verdict"] == "complete"
+        assert len(contents(host, "shop", root).keys() & {"mine", "t0", "t299"}) == 3
     finally:
         kube.delete("innodbclusters", name)

@@ -11,7 +11,7 @@ from steps.cluster.model.client import CLUSTER_LABEL
 from steps.cluster.model.labels import PRODUCTION_ROWS_ANNOTATION
 from steps.cluster.model.policy.declaration import ENVIRONMENT, PROTECTED
 from steps.core.advice import Risk, ranked
-from steps.core.errors import Refused
+from steps.core.errors import Refused, StepError
 from steps.core.timestamps import format_time
 from steps.runbooks.restore.find_backup import find_backup
 from steps.runbooks.restore.lineage import SUCCEEDS_ANNOTATION
@@ -293,3 +293,18 @@ def test_replacement_is_refused_in_multi_primary_mode(shop, multi_primary):
     (advice,) = refusal(restore, shop, *REPLACE).advice
     assert advice.runbook == "set-topology" and rows(shop) == ALL
     assert not sql(shop.primary, "SHOW SCHEMAS LIKE 'app\\_%'")
+
+
+@pytest.mark.slow
+def test_restore_of_a_damaged_chunk_says_what_to_drop(shop, newest, empty, monkeypatch):
+    name, server = empty
+    key = next(key for key in shop.bucket.keys(f"backups/{newest}/") if key.endswith(".tsv.zst"))
+    shop.bucket.put(key, shop.bucket.get(key)[::-1])
+    with pytest.raises(StepError, match="has left incomplete data in app") as caught:
+        step(restore, shop, f"cluster={name}", f"backup={newest}", "role=copy")
+    assert "first drop app" in caught.value.advice[-1].manual
+
+    sql(server, "DROP SCHEMA app")
+    monkeypatch.setenv("TIPHYS_WORKFLOW", "restore-2")
+    step(restore, shop, f"cluster={name}", f"backup={shop.first}", "role=copy")
+    assert sql(server, "TABLE app.t") == OLD
