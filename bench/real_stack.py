@@ -85,13 +85,14 @@ class Round:
         self._set_join_guard(is_on=False)
         self._replace_secondary("replace a secondary without Tiphys")
         self._restart_with_kubectl()
+        self.platform.kube.label("innodbclusters", self.cluster, {JOIN_GUARD: "on"})
         self._copy_four_rows()
         with self._timed("add a server"):
             self._submit("scale-cluster", "servers=4")
         with self._timed("remove a server"):
             self._submit("scale-cluster", "servers=3")
-        with self._timed("delete the cluster"):
-            self._submit("delete-cluster", "dry-run=false", "make-backup=false")
+        with self._timed("delete the cluster with a last backup"):
+            self._submit("delete-cluster", "dry-run=false")
         return self.seconds
 
     def _replace_secondary(self, operation: str) -> None:
