@@ -8,12 +8,13 @@ dump excludes the server's system schemas and accounts but includes the cluster 
 import re
 import sys
 from collections.abc import Mapping, Sequence
+from compression import zstd
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from steps.backups.dump_format import server_schema
+from steps.backups.dump_format import layout, server_schema
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dumping.dump import DumpOptions, write_dump
 from steps.backups.dumping.snapshot import take_snapshot
@@ -32,6 +33,7 @@ from tiphys.local.innodbcluster.spec import InvalidSpec
 from tiphys.local.innodbcluster.sql import Session, SqlError
 
 BYTES_PER_CHUNK = 64 * 1000 * 1000
+INDEX_INTERVAL = 1 << 20
 THREADS = 4
 DUMPER = "stand-in for MySQL Shell"
 """The name of the dump tool, as written to the dump's ``@.json`` file.
@@ -136,7 +138,16 @@ def dump(target: Bucket, prefix: str, spec: BackupSpec, source: tuple[str, str],
     # As with MySQL Shell, events dumped from a secondary keep the status DISABLE ON REPLICA.
     dump_options = DumpOptions(spec.output, spec.cluster, namespace, pod, selection, frozenset(), size, dumper=DUMPER)
     with take_snapshot(address, SERVER_PORT, credentials, threads, what=pod) as snapshot:
-        return write_dump(target, prefix, snapshot, dump_options).rows
+        manifest = write_dump(target, prefix, snapshot, dump_options)
+    for key in (prefix + name for name in manifest.files if name.endswith(layout.EXTENSION)):
+        target.put(key + layout.SUFFIX, chunk_index(zstd.decompress(target.get(key))))
+    return manifest.rows
+
+
+def chunk_index(rows: bytes) -> bytes:
+    """Return a chunk's ``.idx`` file, which has the end of a row after about each MiB, and then the chunk's length."""
+    ends = {rows.index(b"\n", offset) + 1 for offset in range(INDEX_INTERVAL, len(rows), INDEX_INTERVAL)}
+    return b"".join(end.to_bytes(layout.ENTRY) for end in sorted({*ends, len(rows)}))
 
 
 def main(argv: Sequence[str] | None = None) -> int:
