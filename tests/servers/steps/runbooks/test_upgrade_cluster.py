@@ -110,6 +110,7 @@ def test_rollback_does_not_wait_for_a_dead_member(
     cluster_lock.acquire(ClusterHandle(kube, "demo"), lock)
     pause_updates(kube, "demo")
     set_version(ClusterHandle(kube, "demo"), NEXT, None)
+    eventually(lambda: platform.version() == NEXT, "the operator to change the template")
     if another_was_upgraded:
         kube.patch("pods", upgraded, {"spec": {"containers": containers(NEXT)}})
     kube.patch("pods", dead, {"status": {"podIP": None}}, subresource="status")
