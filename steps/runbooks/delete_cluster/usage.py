@@ -16,7 +16,7 @@ _REFUSED_WRITERS = """
 SELECT user FROM performance_schema.events_errors_summary_by_user_by_error
 WHERE error_name = 'ER_OPTION_PREVENTS_STATEMENT' AND user <> 'event_scheduler' AND last_seen >= FROM_UNIXTIME(%s)
 """
-"""The event scheduler is no client. It gets that error when it records the start of any event, and then stops."""
+"""The event scheduler is not a client. It gets that error when it records the start of an event, and then stops."""
 
 
 @dataclass(frozen=True)
